@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Files are found by wildcard: a new .c file in a source folder, a new test or a new man page needs no line
-# here. Each flavour (compiler, sanitizer) has its own build folder.
+# Files are found by wildcard: a new .c file in a source directory, a new test or a new man page needs no line
+# here. Each flavour (compiler, sanitizer) has its own build directory.
 #
 #   make V=1 ...                    shows the commands
 #   make SAN=address,undefined ...  builds and tests with sanitizers

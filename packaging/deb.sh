@@ -8,7 +8,7 @@ set -eu
 folder=$(mkdir -p "$1" && cd "$1" && pwd)
 cd "$(dirname "$0")/.."
 
-# Build in a copy, because dpkg writes into the source folder and its parent. The copy shares the existing build.
+# Build in a copy, because dpkg writes into the source directory and its parent. The copy shares the existing build.
 source=$folder/source
 rm -rf "$source" "$folder"/quorumfs*
 mkdir "$source"

@@ -3,8 +3,8 @@
 #
 #   root.sh RELEASE ROOT BUILD-FOLDER COMMAND...
 #
-# Runs a command in a Debian system of that release, on any Linux, as root. debootstrap makes the system in the folder
-# ROOT, where it stays for the next run. These sources have the same path inside, but their folder `build` is
+# Runs a command in a Debian system of that release, on any Linux, as root. debootstrap makes the system in the directory
+# ROOT, where it stays for the next run. These sources have the same path inside, but their directory `build` is
 # BUILD-FOLDER. Processes and mounts end with the command. DEBIAN_MIRROR names another mirror.
 #
 # Without CAP_SYS_ADMIN, the command runs in a plain chroot on a copy of the sources. That has no /proc, so it is enough

@@ -3,8 +3,8 @@
 #
 #   unpack.sh [--alone] RELEASE ARCHITECTURE FOLDER PACKAGE...
 #
-# Unpacks packages of any release and architecture of Debian into a new folder, with their dependencies unless --alone
-# is given. It installs nothing and needs no root, because apt uses private package lists. The folder appears atomically.
+# Unpacks packages of any release and architecture of Debian into a new directory, with their dependencies unless --alone
+# is given. It installs nothing and needs no root, because apt uses private package lists. The directory appears atomically.
 set -eu
 
 fetch="install --download-only -y --no-install-recommends"
@@ -42,7 +42,7 @@ for package in *.deb; do
     # dpkg-query reads this one to find its version.
     { dpkg-deb --field "$package" && printf 'Status: install ok installed\n\n'; } >>"$work/files/var/lib/dpkg/status"
 done
-# Make absolute symlinks relative, or they would point to files outside the folder.
+# Make absolute symlinks relative, or they would point to files outside the directory.
 cd "$work/files"
 find . -type l -lname '/*' | while read -r link; do
     ln -sfnr ".$(readlink "$link")" "$link"

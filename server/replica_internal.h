@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Private to the files of this folder, which connect the modules of a replica: replica_life.c (new, start, free),
+ * Private to the files of this directory, which connect the modules of a replica: replica_life.c (new, start, free),
  * replica_peer.c (messages of other replicas), replica.c (the iteration), notify.c and losses.c (lost log data).
  */
 #pragma once
@@ -20,7 +20,7 @@ struct notifier {
     size_t sent;    /* changes notified so far */
 };
 
-/* The state that only the files in this folder use. */
+/* The state that only the files in this directory use. */
 struct replica_loop {
     uint64_t deadline_ms;      /* returned by the last iteration */
     int64_t clock_ns;          /* the wall clock of this machine */
@@ -58,7 +58,7 @@ enum err losses_check(const struct replica *replica, const struct log_state *sta
                       const struct newest_members *newest, struct raft_start *start);
 /* Logs a finding of the leader: this replica lacks log entries that it acknowledged earlier. */
 void losses_log_reported(const struct replica *replica, const struct raft_effects *effects);
-/* Checks whether this replica was started from an old copy of its data folder. The copy is old if our member list makes
+/* Checks whether this replica was started from an old copy of its data directory. The copy is old if our member list makes
  * us the only voter, but a peer of the same ensemble has a newer list. For an old copy, the function stops the replica
  * permanently and returns true. The replica must stop because it might have written entries that no other replica
  * has. */

@@ -6,8 +6,8 @@
 #   debian13.sh              `make up`, the unit tests, a selection of the others, and ensembles of both releases
 #   debian13.sh COMMAND...   runs the command there, such as `make check` or `bash`
 #
-# debootstrap makes the system in the folder DEBIAN13_ROOT, where it stays for the next run. The clone has the same path
-# inside, but its folder `build` is build/debian13 of this machine. Processes and mounts end with the command.
+# debootstrap makes the system in the directory DEBIAN13_ROOT, where it stays for the next run. The clone has the same path
+# inside, but its directory `build` is build/debian13 of this machine. Processes and mounts end with the command.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -6,9 +6,9 @@
 # Runs the manifests of packaging/container/kubernetes on a real kubelet, as root. The cluster has one node and only
 # IPv6, in namespaces of its own with no route out. The cases are in tests/kubernetes/cases.bats.
 #
-#   KUBERNETES   a folder whose bin/ has kubectl, kubelet, the four kube-* servers, etcd and coredns. Debian lacks them:
+#   KUBERNETES   a directory whose bin/ has kubectl, kubelet, the four kube-* servers, etcd and coredns. Debian lacks them:
 #                    micromamba create -p /opt/kubernetes -c conda-forge kubernetes-{server,node,client}=1.34 etcd coredns
-#   CONTAINERD   a folder with Debian 12's containerd and CNI plugins; the script unpacks them there if it is missing
+#   CONTAINERD   a directory with Debian 12's containerd and CNI plugins; the script unpacks them there if it is missing
 #   QUORUMFS_BIN the programs to test; by default the script builds them
 set -euo pipefail
 cd "$(dirname "$0")/.."

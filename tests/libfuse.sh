@@ -4,7 +4,7 @@
 #   libfuse.sh [RELEASE]
 #
 # Tests the mount with the libfuse of another Debian release (default: sid), as root. The library is unpacked into
-# build/libfuse-RELEASE with the C library that it needs; nothing is installed. Remove that folder to get a newer one.
+# build/libfuse-RELEASE with the C library that it needs; nothing is installed. Remove that directory to get a newer one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -108,7 +108,7 @@ run_file()
     case $1 in
     *.bats*)
         select_tests "$1"
-        # faketime leaves files in /dev/shm. A private one must not hide the clone or the tests' folders.
+        # faketime leaves files in /dev/shm. A private one must not hide the clone or the tests' directories.
         case "$PWD ${TMPDIR:-}" in
         */dev/shm*) own_shm= ;;
         *) own_shm=${OWN_MOUNTS:+mount -t tmpfs shm /dev/shm;} ;;

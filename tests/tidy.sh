@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# The project's static checks: format, heads, layers, circles of folders, sizes, calls, symbols, banned functions,
+# The project's static checks: format, heads, layers, circles of directories, sizes, calls, symbols, banned functions,
 # scripts, cited documentation, lint. Writes TAP, one test per check. A check that looked at no file fails, because it could
 # never find anything.
 #
@@ -17,7 +17,7 @@ set -u
 cd "$(dirname "$0")/.." || exit 1
 
 : "${BUILD:=build/release}"
-# The compiler flags that select the C standard, macros and include folders.
+# The compiler flags that select the C standard, macros and include directories.
 flags=$(grep -oE -e '-(std=|D_GNU|I|isystem )[^ ]+' "$BUILD/flags" | tr '\n' ' ')
 cache=${XDG_CACHE_HOME:-~/.cache}/quorumfs-tidy
 
@@ -120,7 +120,7 @@ check_layers()
         }
         return word == header || (header !~ /^</ && word !~ /^</ && folder_of(header) == word)
     }
-    # Returns the words of the rows for the folder of a file and for the file itself.
+    # Returns the words of the rows for the directory of a file and for the file itself.
     function words_for(file,    i, folder, found, words) {
         folder = file ~ /^tests\// ? "tests" : folder_of(file)
         for (i = 1; i <= rows; i++) {
@@ -180,7 +180,7 @@ check_layers()
         }
         count = split(allowed, words, " ")
         for (i = 1; i <= count && !verdict; i++) {
-            # The generated header lies in no folder of ours: only its full name allows it.
+            # The generated header lies in no directory of ours: only its full name allows it.
             verdict = words[i] == header
             if (header != "common/wire/wire.pb-c.h" && allows(words[i], header)) {
                 verdict = 1
@@ -192,7 +192,7 @@ check_layers()
     }' tests/layers.txt <"$files"
 }
 
-# Checks that the dependencies between folders in tests/layers.txt have no cycle.
+# Checks that the dependencies between directories in tests/layers.txt have no cycle.
 check_circles()
 {
     echo tests/layers.txt >"$files"
@@ -217,7 +217,7 @@ check_circles()
             }
         }
     }
-    # Repeatedly drop the folders that need no other or that no other needs. Only circles remain.
+    # Repeatedly drop the directories that need no other or that no other needs. Only circles remain.
     END {
         do {
             gone = 0
@@ -244,7 +244,7 @@ check_circles()
     }' tests/layers.txt
 }
 
-# Checks the sizes of folders and files, and the nesting of blocks. clang-tidy checks the lengths of functions.
+# Checks the sizes of directories and files, and the nesting of blocks. clang-tidy checks the lengths of functions.
 check_sizes()
 {
     sources >"$files"
@@ -264,11 +264,11 @@ check_sizes()
         awk -v max="$FOLDER_FILES_MAX" '$1 > max { print $2 ": " $1 " files; split the folder" }'
 }
 
-# Lists the objects of a folder and its subfolders. It starts from the sources, because the build folder may still hold
+# Lists the objects of a directory and its subdirectories. It starts from the sources, because the build directory may still hold
 # the object of a removed file.
 objects_of() { find "$1" -name '*.c' | sed "s|^|$BUILD/obj/|; s/c\$/o/"; }
 
-# Checks that no folder of the tree calls one that follows it in layers.txt.
+# Checks that no directory of the tree calls one that follows it in layers.txt.
 check_calls()
 {
     objects_of server/tree >"$files"
@@ -306,7 +306,7 @@ check_symbols()
     for folder in raft tree; do
         objects=$(objects_of "server/$folder")
         echo "$objects" >>"$files"
-        # Symbols that another object of the same folder defines are allowed.
+        # Symbols that another object of the same directory defines are allowed.
         echo "$objects" | xargs nm --defined-only -A | awk '{ print $NF }' | sort -u >"$work/own"
         echo "$objects" | xargs nm --undefined-only -A | sed 's/^\([^:]*\):.* \([^ ]*\)$/\2 \1/' |
             sort -u | awk 'NR == FNR { own[$1]; next } !($1 in own)' "$work/own" - |

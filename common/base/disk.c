@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Durable writes of files and folders.
+ * Durable writes of files and directories.
  */
 #include "common/base/disk.h"
 
@@ -55,9 +55,9 @@ int disk_sync(const char *path)
     return fd < 0 ? -1 : disk_close(fd, fsync(fd));
 }
 
-int disk_sync_parent(const char *folder)
+int disk_sync_parent(const char *dir)
 {
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
         return -1;
     }
@@ -69,10 +69,9 @@ int disk_sync_parent(const char *folder)
     return disk_close(parent, fsync(parent));
 }
 
-int disk_for_each(const char *folder, int (*each)(void *arg, int folder_fd, const char *name),
-                  void *arg)
+int disk_for_each(const char *dir, int (*each)(void *arg, int dir_fd, const char *name), void *arg)
 {
-    DIR *handle = opendir(folder);
+    DIR *handle = opendir(dir);
     int result = 0;
 
     if (handle == NULL) {
@@ -95,15 +94,15 @@ int disk_for_each(const char *folder, int (*each)(void *arg, int folder_fd, cons
     return result;
 }
 
-static int remove_file(void *arg, int folder_fd, const char *name)
+static int remove_file(void *arg, int dir_fd, const char *name)
 {
     (void)arg;
-    return unlinkat(folder_fd, name, 0) == 0 || errno == ENOENT ? 0 : -1;
+    return unlinkat(dir_fd, name, 0) == 0 || errno == ENOENT ? 0 : -1;
 }
 
-int disk_remove_folder(const char *folder)
+int disk_remove_dir(const char *dir)
 {
-    bool is_removed = disk_for_each(folder, remove_file, NULL) == 0 && rmdir(folder) == 0;
+    bool is_removed = disk_for_each(dir, remove_file, NULL) == 0 && rmdir(dir) == 0;
 
     return is_removed || errno == ENOENT ? 0 : -1;
 }

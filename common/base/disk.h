@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Durable writes of files and folders. The functions block, and return 0, or -1 with errno.
+ * Durable writes of files and directories. The functions block, and return 0, or -1 with errno.
  */
 #pragma once
 
@@ -17,23 +17,22 @@ int disk_write_all(int fd, const void *bytes, size_t len) __attribute__((warn_un
 /* Writes all bytes and syncs the file. Closes `fd` in any case. */
 int disk_write_and_close(int fd, const void *bytes, size_t len) __attribute__((warn_unused_result));
 
-/* Makes the content of a file, or the entries of a folder, durable. */
+/* Makes the content of a file, or the entries of a directory, durable. */
 int disk_sync(const char *path) __attribute__((warn_unused_result));
 
-/* Syncs the parent of `folder`, so that the folder's name is durable. If the parent cannot be opened, syncs the whole
+/* Syncs the parent of `dir`, so that the directory's name is durable. If the parent cannot be opened, syncs the whole
  * file system instead. That happens, for example, if the parent has mode 0711. */
-int disk_sync_parent(const char *folder) __attribute__((warn_unused_result));
+int disk_sync_parent(const char *dir) __attribute__((warn_unused_result));
 
-/* Calls each() for every name in the folder except "." and "..". Stops as soon as each() returns a nonzero value.
- * Returns the result of the last call. `folder_fd` is the open folder. */
-int disk_for_each(const char *folder, int (*each)(void *arg, int folder_fd, const char *name),
-                  void *arg);
+/* Calls each() for every name in the directory except "." and "..". Stops as soon as each() returns a nonzero value.
+ * Returns the result of the last call. `dir_fd` is the open directory. */
+int disk_for_each(const char *dir, int (*each)(void *arg, int dir_fd, const char *name), void *arg);
 
 /* Closes `fd` unless it is negative. Returns `result` and preserves errno. */
 int disk_close(int fd, int result);
 
-/* Removes a folder and its files; it must have no subfolders. A missing folder is no error. */
-int disk_remove_folder(const char *folder);
+/* Removes a directory and its files; it must have no subdirectories. A missing directory is no error. */
+int disk_remove_dir(const char *dir);
 
 /* Waits until the file's previous writeback has finished, then starts the writeback of the newer data. Call this every
  * few hundred KiB while writing a large file. Otherwise the final fsync has to write all the data. For 100 MiB, that

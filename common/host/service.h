@@ -8,7 +8,7 @@
 #include <pwd.h>
 #include <stdbool.h>
 
-#define SERVICE_FOLDER "/etc/quorumfs" /* folder of the service's configuration */
+#define SERVICE_DIR "/etc/quorumfs" /* directory of the service's configuration */
 
 /* Returns the service's own user, or NULL if no package has set one up. Valid until the next getpwnam. */
 const struct passwd *service_user(void);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Creates and closes a client, and drives the other files of this folder from the event loop.
+ * Creates and closes a client, and drives the other files of this directory from the event loop.
  *
  *  The timer and incoming frames change state and deliver answers. After that,
  * client_iteration completes the calls that ended without an answer, sends pending messages and sets the timer. It runs

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * State and functions shared by the files of fs/client. Outside this folder only tests include it.
+ * State and functions shared by the files of fs/client. Outside this directory only tests include it.
  */
 #pragma once
 

@@ -252,13 +252,13 @@ struct migrate_side *migrate_zookeeper_new(struct migration *migration, const ch
 /* An upper bound for the size of the ZooKeeper request that creates the node. */
 uint64_t migrate_packet_bytes(const char *path, const struct migrate_node *node);
 
-/* Loads a ZooKeeper server's files from these folders (see files_read), and sets migration->zxid to the newest zxid in
+/* Loads a ZooKeeper server's files from these directories (see files_read), and sets migration->zxid to the newest zxid in
  * them. */
-struct migrate_side *migrate_files_new(struct migration *migration, const char *folder,
-                                       const char *log_folder);
+struct migrate_side *migrate_files_new(struct migration *migration, const char *dir,
+                                       const char *log_dir);
 
 /* Starts a snapshot in a new directory FOLDER/version-2. Writes nothing if migration->dry is set. */
-struct migrate_side *migrate_snapshot_new(struct migration *migration, const char *folder);
+struct migrate_side *migrate_snapshot_new(struct migration *migration, const char *dir);
 
 /* The ensemble as source or target. It uses ctl->client. The caller makes a copy of this struct. The `free` callback is
  * NULL. */

@@ -78,12 +78,12 @@ static enum ctl_exit take_places(struct migration *migration, const char *there,
 static bool open_sides(struct migration *migration, struct migrate_side **out_zookeeper)
 {
     struct ctl *ctl = migration->ctl;
-    const char *folder = ctl->value[OPTION_FILES];
+    const char *dir = ctl->value[OPTION_FILES];
 
-    if (migration->imports && folder != NULL) {
+    if (migration->imports && dir != NULL) {
         /* Load the files before connecting. The event loop does not run while the files are loaded. With large files,
          * an open connection would therefore miss its heartbeats and time out. */
-        *out_zookeeper = migrate_files_new(migration, folder, ctl->value[OPTION_LOGS]);
+        *out_zookeeper = migrate_files_new(migration, dir, ctl->value[OPTION_LOGS]);
         if (*out_zookeeper == NULL) {
             return false;
         }
@@ -94,10 +94,10 @@ static bool open_sides(struct migration *migration, struct migrate_side **out_zo
         return false;
     }
     ctl_catch_signals(ctl);
-    if (folder == NULL) {
+    if (dir == NULL) {
         *out_zookeeper = migrate_zookeeper_new(migration, ctl->list);
     } else if (!migration->imports) {
-        *out_zookeeper = migrate_snapshot_new(migration, folder);
+        *out_zookeeper = migrate_snapshot_new(migration, dir);
     }
     return *out_zookeeper != NULL;
 }

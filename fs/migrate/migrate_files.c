@@ -135,8 +135,8 @@ static void source_start(struct migrate_task *task)
     }
 }
 
-struct migrate_side *migrate_files_new(struct migration *migration, const char *folder,
-                                       const char *log_folder)
+struct migrate_side *migrate_files_new(struct migration *migration, const char *dir,
+                                       const char *log_dir)
 {
     struct files *files = files_new(migration, (struct migrate_side){.start = source_start});
     struct buffer message = {0};
@@ -144,7 +144,7 @@ struct migrate_side *migrate_files_new(struct migration *migration, const char *
     if (files == NULL) {
         return NULL;
     }
-    enum err err = files_read(folder, log_folder, &files->image, &message);
+    enum err err = files_read(dir, log_dir, &files->image, &message);
     if (err == ERR_OK && message.len != 0) {
         (void)fprintf(stderr, "quorumctl: %s: %s\n", migration->ctl->command->name,
                       ESCAPED(message));
@@ -264,7 +264,7 @@ static bool save(struct migrate_side *side)
     return report(files->migration, err, &error);
 }
 
-struct migrate_side *migrate_snapshot_new(struct migration *migration, const char *folder)
+struct migrate_side *migrate_snapshot_new(struct migration *migration, const char *dir)
 {
     /* The side needs no `fits`: ZooKeeper loads nodes of any size that its jute.maxbuffer allows. */
     struct files *files = files_new(
@@ -277,7 +277,7 @@ struct migrate_side *migrate_snapshot_new(struct migration *migration, const cha
     }
     enum err err = migration->dry ? ERR_OK : next_zxid(migration->ctl, &files->zxid);
     if (err == ERR_OK && !migration->dry) {
-        err = files_write_begin(folder, &files->writer, &error);
+        err = files_write_begin(dir, &files->writer, &error);
     }
     if (!report(migration, err, &error)) {
         files_free(&files->side);

@@ -20,17 +20,17 @@
 #include "fs/mount/base/process.h"
 #include "fs/mount/supervisor.h"
 
-static bool links_to(int folder_fd, const char *name, const char *target)
+static bool links_to(int dir_fd, const char *name, const char *target)
 {
     char found[PATH_MAX];
-    ssize_t len = readlinkat(folder_fd, name, found, sizeof found);
+    ssize_t len = readlinkat(dir_fd, name, found, sizeof found);
     return len == (ssize_t)strlen(target) && memcmp(found, target, (size_t)len) == 0;
 }
 
-static int is_fuse_device(void *arg, int folder_fd, const char *name)
+static int is_fuse_device(void *arg, int dir_fd, const char *name)
 {
     (void)arg;
-    return links_to(folder_fd, name, "/dev/fuse");
+    return links_to(dir_fd, name, "/dev/fuse");
 }
 
 /* Returns 0 unless the text is a pid. */
@@ -118,7 +118,7 @@ struct search {
     bool has_failed;
 };
 
-static int reload_if_replaced(void *arg, int folder_fd, const char *name)
+static int reload_if_replaced(void *arg, int dir_fd, const char *name)
 {
     struct search *search = arg;
     char exe[32];
@@ -127,10 +127,10 @@ static int reload_if_replaced(void *arg, int folder_fd, const char *name)
     if (pid == 0) {
         return 0;
     }
-    if (links_to(folder_fd, exe, search->replaced)) {
+    if (links_to(dir_fd, exe, search->replaced)) {
         search->has_failed |= has_name(pid, SUPERVISOR_NAME) && !reload(pid);
-    } else if (links_to(folder_fd, exe, "/usr/local/bin/quorumfs" SUPERVISOR_DELETED) ||
-               links_to(folder_fd, exe, "/usr/bin/quorumfs" SUPERVISOR_DELETED)) {
+    } else if (links_to(dir_fd, exe, "/usr/local/bin/quorumfs" SUPERVISOR_DELETED) ||
+               links_to(dir_fd, exe, "/usr/bin/quorumfs" SUPERVISOR_DELETED)) {
         /* The host may have moved between the archive and a package. Other paths are private installations. */
         search->has_failed |= has_name(pid, SUPERVISOR_NAME) && reports_removed(pid);
     }

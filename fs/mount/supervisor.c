@@ -62,7 +62,7 @@ static struct {
     int argc;
     char **argv;
     char program[PATH_MAX];
-    int folder;         /* working directory, for relative paths on the command line */
+    int dir;            /* working directory, for relative paths on the command line */
     bool has_restarted; /* this program was started by the exec of a supervisor */
     bool is_trial;
     unsigned failures; /* consecutive failures before this start */
@@ -70,7 +70,7 @@ static struct {
     int memory;
     int device;
     bool lacks_resend; /* the requests that a killed process has read would never be answered */
-} supervisor = {.folder = -1, .memory = -1, .device = -1};
+} supervisor = {.dir = -1, .memory = -1, .device = -1};
 
 static struct stopper stopper;
 
@@ -95,7 +95,7 @@ int supervisor_prepare(int argc, char **argv)
     supervisor.lacks_resend = trial != NULL && strcmp(trial, TRIAL_WITHOUT_RESEND) == 0;
     supervisor.argc = supervisor.is_trial ? argc - 1 : argc;
     supervisor.argv = argv;
-    supervisor.folder = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    supervisor.dir = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
     supervisor.has_restarted = state != NULL;
     if (state != NULL) {
         supervisor.failures = (unsigned)strtoul(state, &state, 10);
@@ -253,7 +253,7 @@ static _Noreturn void exec_trial(void)
     if (argv != NULL &&
         setenv(TRIAL_VARIABLE, supervisor.lacks_resend ? TRIAL_WITHOUT_RESEND : "1",
                /* overwrite */ 1) == 0 &&
-        (supervisor.folder < 0 || fchdir(supervisor.folder) == 0)) {
+        (supervisor.dir < 0 || fchdir(supervisor.dir) == 0)) {
         memcpy(argv, supervisor.argv, (size_t)supervisor.argc * sizeof *argv);
         argv[supervisor.argc] = (char[]){TRIAL_ARGUMENT};
         (void)execv(supervisor.program, argv);
@@ -392,7 +392,7 @@ static void restart(unsigned failures)
     keep_over_exec(supervisor.memory, true);
     keep_over_exec(supervisor.device, true);
     if (setenv(VARIABLE, text, /* overwrite */ 1) == 0 &&
-        (supervisor.folder < 0 || fchdir(supervisor.folder) == 0)) {
+        (supervisor.dir < 0 || fchdir(supervisor.dir) == 0)) {
         (void)execv(supervisor.program, supervisor.argv);
         (void)execv("/proc/self/exe", supervisor.argv);
     }

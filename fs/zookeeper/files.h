@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reads and writes the files of a ZooKeeper server: snapshots (snapshot.ZXID) and transaction logs
- * (log.ZXID) in the folder version-2 of its dataDir. Supports the format of ZooKeeper 3.4 to 3.9.
+ * (log.ZXID) in the directory version-2 of its dataDir. Supports the format of ZooKeeper 3.4 to 3.9.
  * The functions may be called from any thread.
  */
 #pragma once
@@ -11,15 +11,15 @@
 
 #include "fs/zookeeper/image.h"
 
-/* Loads the newest complete snapshot and replays the log after it. The ZooKeeper server need not be stopped. `folder`
- * is the dataDir, its subdirectory version-2, or a single snapshot. `log_folder` holds the log, and defaults to
- * `folder` if NULL. The caller must call image_done on `out`, even after an error.
+/* Loads the newest complete snapshot and replays the log after it. The ZooKeeper server need not be stopped. `dir`
+ * is the dataDir, its subdirectory version-2, or a single snapshot. `log_dir` holds the log, and defaults to
+ * `dir` if NULL. The caller must call image_done on `out`, even after an error.
  *
  * Fails with ERR_NO_NODE if there is no snapshot or if transactions are missing. Fails with ERR_MALFORMED if a file is
  * damaged. `message` explains these errors, and also disk errors. Other possible errors are ERR_MEMORY and
  * ERR_NAME_TOO_LONG. On success, `message` gets a warning in two cases: no log follows the snapshot (as in most
  * backups), or the last log of an epoch is incomplete. */
-enum err files_read(const char *folder, const char *log_folder, struct image *out,
+enum err files_read(const char *dir, const char *log_dir, struct image *out,
                     struct buffer *message);
 
 /* ---- writing a snapshot from which a server can start ---- */
@@ -28,7 +28,7 @@ struct files_writer;
 
 /* Creates the directory FOLDER/version-2. Fails with ERR_MEMORY or ERR_NAME_TOO_LONG, with ERR_NOT_EMPTY if the
  * directory exists, or with a disk error. In the last two cases `error` gets a message. */
-enum err files_write_begin(const char *folder, struct files_writer **out, struct buffer *error);
+enum err files_write_begin(const char *dir, struct files_writer **out, struct buffer *error);
 /* Writes a node. Its parent must have been written before. The first node is the root, whose path is empty. `acl` has
  * the format of common/node/acl.h. */
 enum err files_write_node(struct files_writer *writer, const char *path,
@@ -36,7 +36,7 @@ enum err files_write_node(struct files_writer *writer, const char *path,
                           const struct image_stat *stat);
 /* Writes snapshot.ZXID durably. Frees the writer, even after an error. */
 enum err files_write_end(struct files_writer *writer, uint64_t zxid, struct buffer *error);
-/* Frees the writer and removes everything that it has created, except FOLDER itself. Accepts NULL. */
+/* Frees the writer and removes everything that it has created, except DIR itself. Accepts NULL. */
 void files_write_drop(struct files_writer *writer);
 
 /* ---- the content of one file ---- */

@@ -12,16 +12,17 @@
 
 #include "fs/zookeeper/files.h"
 
-#define FILES_MAX       100000u
-#define FILE_PATH_BYTES (PATH_MAX + 64) /* room for a folder plus a file name from struct found */
-#define EPOCH_SHIFT     32u             /* the upper 32 bits of a zxid are its epoch */
+#define FILES_MAX 100000u
+#define FILE_PATH_BYTES \
+    (PATH_MAX + 64)     /* room for a directory plus a file name from struct found */
+#define EPOCH_SHIFT 32u /* the upper 32 bits of a zxid are its epoch */
 
 struct found {
     uint64_t zxid;
     char name[48];
 };
 
-/* The files of one kind in a folder, by ascending zxid. */
+/* The files of one kind in a directory, by ascending zxid. */
 struct list {
     struct found *files;
     size_t count;
@@ -50,18 +51,18 @@ static bool take_name(const char *name, const char *kind, struct found *out)
     return *end == '\0' || strcmp(end, ".gz") == 0 || strcmp(end, ".snappy") == 0;
 }
 
-/* Lists the files of one kind in `folder`. The caller frees out->files, even after an error. Fails with ERR_MEMORY, or
+/* Lists the files of one kind in `dir`. The caller frees out->files, even after an error. Fails with ERR_MEMORY, or
  * with ERR_IO and an explanation in `message`. */
-static enum err list_files(const char *folder, const char *kind, struct list *out,
+static enum err list_files(const char *dir, const char *kind, struct list *out,
                            struct buffer *message)
 {
-    DIR *open = opendir(folder);
+    DIR *open = opendir(dir);
     struct buffer files = {0};
     enum err err = ERR_OK;
 
     *out = (struct list){.count = 0};
     if (open == NULL) {
-        (void)buffer_printf(message, "%s: %s", folder, strerror(errno));
+        (void)buffer_printf(message, "%s: %s", dir, strerror(errno));
         return ERR_IO;
     }
     for (const struct dirent *entry; err == ERR_OK && (entry = readdir(open)) != NULL;) {
@@ -100,18 +101,18 @@ static enum err read_snapshot(const char *path, struct image *out, struct buffer
 
 /* Reads the newest complete snapshot, and stores its path in `path`. The very newest snapshot is incomplete if the
  * server crashed while writing it. */
-static enum err read_newest(const char *folder, struct image *out, char path[FILE_PATH_BYTES],
+static enum err read_newest(const char *dir, struct image *out, char path[FILE_PATH_BYTES],
                             struct buffer *message)
 {
     struct list list;
-    enum err err = list_files(folder, "snapshot", &list, message);
+    enum err err = list_files(dir, "snapshot", &list, message);
 
     if (err == ERR_OK && list.count == 0) {
         err = ERR_NO_NODE;
-        (void)buffer_printf(message, "%s: no ZooKeeper snapshot found", folder);
+        (void)buffer_printf(message, "%s: no ZooKeeper snapshot found", dir);
     }
     for (size_t i = err == ERR_OK ? list.count : 0; i > 0; i--) {
-        (void)snprintf(path, FILE_PATH_BYTES, "%s/%s", folder, list.files[i - 1].name);
+        (void)snprintf(path, FILE_PATH_BYTES, "%s/%s", dir, list.files[i - 1].name);
         err = read_snapshot(path, out, message);
         if (err != ERR_MALFORMED) {
             out->zxid = list.files[i - 1].zxid;
@@ -132,7 +133,7 @@ static bool is_later_epoch(uint64_t zxid, uint64_t than)
 /* Refuses a log if transactions are missing between the image and the log. Replaying such a log would produce a tree
  * that never existed. The file name of a log contains the zxid of its first transaction. Within each epoch,
  * transactions are numbered from 1. */
-static enum err refuse_gap(const char *folder, const struct found *log, const struct image *image,
+static enum err refuse_gap(const char *dir, const struct found *log, const struct image *image,
                            struct buffer *message)
 {
     uint64_t epoch_start = log->zxid >> EPOCH_SHIFT << EPOCH_SHIFT;
@@ -145,31 +146,31 @@ static enum err refuse_gap(const char *folder, const struct found *log, const st
     (void)buffer_printf(message,
                         "%s: the transactions from 0x%llx to 0x%llx are missing: copy the complete "
                         "log too, or only the snapshot",
-                        folder, (unsigned long long)next, (unsigned long long)log->zxid - 1);
+                        dir, (unsigned long long)next, (unsigned long long)log->zxid - 1);
     return ERR_NO_NODE;
 }
 
 /* Warns if `log` starts a new epoch and the previous log ends in an incomplete entry. Transactions might then be
  * missing. This is not an error, because a crash leaves such an entry too. We cannot tell a truncated log from a crash,
  * because zxids do not show where an epoch ended. */
-static void warn_if_truncated(const char *folder, const struct found *log,
-                              const struct image *image, struct buffer *message)
+static void warn_if_truncated(const char *dir, const struct found *log, const struct image *image,
+                              struct buffer *message)
 {
     if (image->log_is_cut && is_later_epoch(log->zxid, image->zxid) && message->len == 0) {
         (void)buffer_printf(message,
                             "%s: the log before %s has an incomplete entry after zxid 0x%llx. "
                             "Unless the server crashed there, changes are missing",
-                            folder, log->name, (unsigned long long)image->zxid);
+                            dir, log->name, (unsigned long long)image->zxid);
     }
 }
 
-static enum err read_log(const char *folder, const struct found *log, struct image *image,
+static enum err read_log(const char *dir, const struct found *log, struct image *image,
                          struct buffer *message)
 {
     struct jute_bytes bytes = {0};
     char path[FILE_PATH_BYTES];
 
-    (void)snprintf(path, sizeof path, "%s/%s", folder, log->name);
+    (void)snprintf(path, sizeof path, "%s/%s", dir, log->name);
     enum err err = files_unpack(path, &image->scratch, &bytes);
     /* A newly created log is empty. */
     if (err == ERR_OK && bytes.len != 0) {
@@ -187,20 +188,20 @@ static enum err read_log(const char *folder, const struct found *log, struct ima
     return err;
 }
 
-static enum err read_logs(const char *folder, struct image *image, struct buffer *message)
+static enum err read_logs(const char *dir, struct image *image, struct buffer *message)
 {
     struct list list;
     const uint64_t first = image->zxid;
-    enum err err = list_files(folder, "log", &list, message);
+    enum err err = list_files(dir, "log", &list, message);
 
     for (size_t i = 0; i < list.count && err == ERR_OK; i++) {
         if (i + 1 < list.count && list.files[i + 1].zxid <= first) {
             continue; /* the snapshot covers this whole log */
         }
-        warn_if_truncated(folder, &list.files[i], image, message);
-        err = refuse_gap(folder, &list.files[i], image, message);
+        warn_if_truncated(dir, &list.files[i], image, message);
+        err = refuse_gap(dir, &list.files[i], image, message);
         if (err == ERR_OK) {
-            err = read_log(folder, &list.files[i], image, message);
+            err = read_log(dir, &list.files[i], image, message);
         }
     }
     free(list.files);
@@ -209,21 +210,20 @@ static enum err read_logs(const char *folder, struct image *image, struct buffer
 
 /* ---- snapshot and logs together ---- */
 
-/* Sets `out` to FOLDER/version-2 if that directory exists, and to `folder` otherwise. Returns false if the path is too
+/* Sets `out` to FOLDER/version-2 if that directory exists, and to `dir` otherwise. Returns false if the path is too
  * long. */
-static bool version_folder(const char *folder, char out[PATH_MAX])
+static bool version_dir(const char *dir, char out[PATH_MAX])
 {
     struct stat attr;
-    int len = snprintf(out, PATH_MAX, "%s/version-2", folder);
+    int len = snprintf(out, PATH_MAX, "%s/version-2", dir);
 
     if (stat(out, &attr) != 0) {
-        (void)snprintf(out, PATH_MAX, "%s", folder);
+        (void)snprintf(out, PATH_MAX, "%s", dir);
     }
     return len >= 0 && len < PATH_MAX;
 }
 
-enum err files_read(const char *folder, const char *log_folder, struct image *out,
-                    struct buffer *message)
+enum err files_read(const char *dir, const char *log_dir, struct image *out, struct buffer *message)
 {
     char data[PATH_MAX];
     char logs[PATH_MAX];
@@ -231,7 +231,7 @@ enum err files_read(const char *folder, const char *log_folder, struct image *ou
     struct stat attr;
 
     *out = (struct image){0};
-    if (!version_folder(folder, data)) {
+    if (!version_dir(dir, data)) {
         return ERR_NAME_TOO_LONG;
     }
     if (stat(data, &attr) == 0 && S_ISREG(attr.st_mode)) {
@@ -242,7 +242,7 @@ enum err files_read(const char *folder, const char *log_folder, struct image *ou
     if (err != ERR_OK) {
         return err;
     }
-    if (!version_folder(log_folder != NULL ? log_folder : folder, logs)) {
+    if (!version_dir(log_dir != NULL ? log_dir : dir, logs)) {
         return ERR_NAME_TOO_LONG;
     }
     uint64_t zxid = out->zxid;

@@ -24,11 +24,11 @@
 #define ALIGNMENT      16u
 #define USES_PER_CHECK 64u /* calls of scratch_use between two measurements of memory */
 
-int scratch_open_unlinked(const char *folder)
+int scratch_open_unlinked(const char *dir)
 {
     char name[PATH_MAX];
 
-    if (snprintf(name, sizeof(name), "%s/quorumctl-XXXXXX", folder) >= (int)sizeof(name)) {
+    if (snprintf(name, sizeof(name), "%s/quorumctl-XXXXXX", dir) >= (int)sizeof(name)) {
         errno = ENAMETOOLONG;
         return -1;
     }
@@ -41,8 +41,8 @@ int scratch_open_unlinked(const char *folder)
 
 static enum err begin(struct scratch *scratch)
 {
-    const char *folder = getenv("TMPDIR");
-    int file = scratch_open_unlinked(folder != NULL && folder[0] != '\0' ? folder : "/var/tmp");
+    const char *dir = getenv("TMPDIR");
+    int file = scratch_open_unlinked(dir != NULL && dir[0] != '\0' ? dir : "/var/tmp");
 
     if (file < 0) {
         return err_from_errno(errno);

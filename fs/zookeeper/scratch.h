@@ -43,5 +43,5 @@ size_t scratch_resident_bytes(const struct scratch *scratch);
 
 void scratch_done(struct scratch *scratch);
 
-/* Creates a file without a name in `folder`. Returns its descriptor, or -1 with errno. */
-int scratch_open_unlinked(const char *folder);
+/* Creates a file without a name in `dir`. Returns its descriptor, or -1 with errno. */
+int scratch_open_unlinked(const char *dir);

@@ -34,7 +34,7 @@ struct known_acl {
 };
 
 struct files_writer {
-    char folder[PATH_MAX];
+    char dir[PATH_MAX];
     char version[PATH_MAX + 16]; /* FOLDER/version-2 */
     FILE *acls;
     FILE *nodes;
@@ -226,7 +226,7 @@ static enum err write_file(struct files_writer *writer, const char *path)
     return err;
 }
 
-/* ---- the folder ---- */
+/* ---- the directory ---- */
 
 static FILE *open_temporary(const struct files_writer *writer)
 {
@@ -235,7 +235,7 @@ static FILE *open_temporary(const struct files_writer *writer)
     return fd >= 0 ? fdopen(fd, "w+") : NULL;
 }
 
-enum err files_write_begin(const char *folder, struct files_writer **out, struct buffer *error)
+enum err files_write_begin(const char *dir, struct files_writer **out, struct buffer *error)
 {
     struct files_writer *writer = calloc(1, sizeof(*writer));
     enum err err = ERR_OK;
@@ -244,15 +244,15 @@ enum err files_write_begin(const char *folder, struct files_writer **out, struct
     if (writer == NULL) {
         return ERR_MEMORY;
     }
-    if (snprintf(writer->folder, PATH_MAX, "%s", folder) >= PATH_MAX) {
+    if (snprintf(writer->dir, PATH_MAX, "%s", dir) >= PATH_MAX) {
         free(writer);
         return ERR_NAME_TOO_LONG;
     }
-    (void)snprintf(writer->version, sizeof(writer->version), "%s/version-2", folder);
+    (void)snprintf(writer->version, sizeof(writer->version), "%s/version-2", dir);
     writer->out = (struct jute_out){.buffer = &writer->record};
-    (void)mkdir(folder, 0700);
+    (void)mkdir(dir, 0700);
     if (mkdir(writer->version, 0700) != 0) {
-        /* Refuse an existing folder. The folder might contain an old log, and ZooKeeper would apply that log to the new
+        /* Refuse an existing directory. The directory might contain an old log, and ZooKeeper would apply that log to the new
          * tree. */
         err = errno == EEXIST ? ERR_NOT_EMPTY : err_from_errno(errno);
         (void)buffer_printf(error, "%s: %s", writer->version,
@@ -304,7 +304,7 @@ enum err files_write_end(struct files_writer *writer, uint64_t zxid, struct buff
     (void)snprintf(part, sizeof(part), "%s.part", path);
     enum err err = write_file(writer, part);
     if (err == ERR_OK && (rename(part, path) != 0 || disk_sync(writer->version) != 0 ||
-                          disk_sync(writer->folder) != 0)) {
+                          disk_sync(writer->dir) != 0)) {
         err = err_from_errno(errno);
     }
     if (err != ERR_OK) {

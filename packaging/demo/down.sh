@@ -1,7 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-# Implements `make down`: stops only the processes that up.sh started. $RUN is the demo's folder (default: run).
+# Implements `make down`: stops only the processes that up.sh started. $RUN is the demo's directory (default: run).
 set -eu
 
 : "${RUN:=run}"

@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Implements `make up`: starts three replicas and two mounts on this machine. Environment:
-#   QUORUMFS_BIN   the folder of the programs
-#   RUN            the folder of the demo (default: run)
+#   QUORUMFS_BIN   the directory of the programs
+#   RUN            the directory of the demo (default: run)
 #   PORT           the first client port (default: 2181). The replicas talk to each other on PORT+707 to PORT+709, and
 #                  serve HTTP on the next three ports.
 set -eu

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Chooses the build folder, the flags and the libraries of a flavour.
+# Chooses the build directory, the flags and the libraries of a flavour.
 
 comma := ,
 dash_san := $(subst $(comma),-,$(SAN))
@@ -69,7 +69,7 @@ endif
 ifdef PLANTS
 HARDENING += -DQUORUMFS_PLANTS
 endif
-# For `make release`, whose programs must not depend on the folder of the build. The shell fills in the folder, so that
+# For `make release`, whose programs must not depend on the directory of the build. The shell fills in the directory, so that
 # the flags stay the same in the copy of the sources that packaging/deb.sh makes.
 ifdef REPRODUCIBLE
 HARDENING += -ffile-prefix-map="$$PWD"=.

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Finds the sources, and names what is made of them. The folders `static` are only for static.mk.
+# Finds the sources, and names what is made of them. The directories `static` are only for static.mk.
 
 in_folders = $(wildcard $(addsuffix /*.c,$(1)))
 objects = $(patsubst %.c,$(BUILD)/obj/%.o,$(1))

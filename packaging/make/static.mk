@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Links the static programs. The objects of a folder `static` come before the libraries, so the linker skips a module
+# Links the static programs. The objects of a directory `static` come before the libraries, so the linker skips a module
 # that has the same functions.
 
 .PHONY: static static-programs static-packages static-sources

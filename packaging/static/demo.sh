@@ -4,7 +4,7 @@
 #   ./demo.sh [up | down]
 #
 # Starts or stops three replicas and two mounts with the programs of this archive. Run it as root. RUN names their
-# folder (default: run), and PORT the first client port (default: 2181).
+# directory (default: run), and PORT the first client port (default: 2181).
 here=$(cd "$(dirname "$0")" && pwd)
 export QUORUMFS_BIN="$here/bin" DEMO_COMMAND="$0"
 case ${1:-up} in

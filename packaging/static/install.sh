@@ -5,7 +5,7 @@
 #
 # Installs, upgrades or removes the programs of this archive, below PREFIX (default: /usr/local).
 set -eu
-# packaging/install.sh runs in the archive's folder.
+# packaging/install.sh runs in the archive's directory.
 case ${PREFIX:=/usr/local} in
 /*) ;;
 *) PREFIX=$PWD/$PREFIX ;;

@@ -3,7 +3,7 @@
 #
 #   pack.sh PROGRAMS FOLDER [FORMAT...]
 #
-# Packs the static programs of the folder PROGRAMS into FOLDER, as `tar`, `deb` and `rpm` (the default). `sources` packs
+# Packs the static programs of the directory PROGRAMS into FOLDER, as `tar`, `deb` and `rpm` (the default). `sources` packs
 # the sources of their LGPL libraries. The bytes depend only on the files and on SOURCE_DATE_EPOCH.
 set -eu
 umask 022
@@ -19,7 +19,7 @@ mkdir -p "$folder"
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-pack.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 
-# Gives all files of a folder the same time, and modes that do not depend on the umask of the clone.
+# Gives all files of a directory the same time, and modes that do not depend on the umask of the clone.
 make_uniform()
 {
     chmod -R u=rwX,go=rX,g-s "$1"

@@ -33,11 +33,11 @@ struct login_answer {
     char reason[256]; /* why it was refused */
 };
 
-/* The content of the data folder's identity file. */
+/* The content of the data directory's identity file. */
 struct replica_identity {
     uint64_t id;
     uint64_t incarnation;
-    bool formed; /* If false, the data folder is empty and the fields below are not set. */
+    bool formed; /* If false, the data directory is empty and the fields below are not set. */
     uint8_t ensemble[ENSEMBLE_ID_BYTES];
     struct raft_members founders; /* the members of log entry 1 */
     int64_t founded_ns;           /* time of log entry 1 */
@@ -66,7 +66,7 @@ struct replica_hello {
     uint64_t id;
     uint64_t incarnation;
     uint8_t ensemble[ENSEMBLE_ID_BYTES];
-    size_t ensemble_len; /* ENSEMBLE_ID_BYTES, or 0 if the sender's data folder is empty */
+    size_t ensemble_len; /* ENSEMBLE_ID_BYTES, or 0 if the sender's data directory is empty */
     /* index of the newest configuration that the sender knows to be committed, or 0 */
     uint64_t members_index;
     uint32_t feature_level; /* the highest level that the sender supports */
@@ -81,7 +81,7 @@ struct replica_hello {
 /* Facts about the process and the machine. Unknown strings are empty. */
 struct replica_host {
     uint16_t client_port; /* the first client port; 0: none */
-    char data[512];       /* path of the data folder */
+    char data[512];       /* path of the data directory */
     uint64_t store_bytes; /* size of the store's files */
     uint64_t log_bytes;
     uint64_t files_open; /* open descriptors; files_max is the limit */
@@ -92,7 +92,7 @@ struct replica_host {
     char release[65];
     char user[65];
     char home[256];
-    char folder[512]; /* working directory */
+    char dir[512]; /* working directory */
     uint64_t memory_free_bytes;
     uint64_t memory_total_bytes;
 };

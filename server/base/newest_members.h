@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the newest member list in a data folder before consensus starts.
+ * Finds the newest member list in a data directory before consensus starts.
  */
 #pragma once
 
@@ -31,8 +31,8 @@ enum err newest_members_find(struct tree *tree, const struct raft_members *found
                              uint64_t last_index, log_read_fn *read, void *context,
                              struct newest_members *out);
 
-/* True if this data folder belongs to the only voter. In that case no other replica relies on the votes and
- * acknowledgements in this folder. Returns false if the log has lost an entry, and that entry might have added
+/* True if this data directory belongs to the only voter. In that case no other replica relies on the votes and
+ * acknowledgements in this directory. Returns false if the log has lost an entry, and that entry might have added
  * voters. */
 bool newest_members_is_alone(const struct newest_members *newest, const struct log_state *state,
                              const struct replica_identity *identity);

@@ -53,11 +53,11 @@ static void write_bytes(struct writing *writing, const void *bytes, size_t len)
 
 /* A backup can take space from the log: its file may be on the same disk, and its checkpoint keeps garbage. So it gives
  * up long before the disk is full. On a disk that is nearly full already, it may take only a little. */
-static uint64_t free_bytes_min(const char *folder)
+static uint64_t free_bytes_min(const char *dir)
 {
     struct statvfs disk;
 
-    if (statvfs(folder, &disk) != 0) {
+    if (statvfs(dir, &disk) != 0) {
         return 0;
     }
     uint64_t low =

@@ -24,7 +24,7 @@
 struct lineage;
 
 struct backup_work {
-    const char *store;       /* folder of a checkpoint */
+    const char *store;       /* directory of a checkpoint */
     const uint8_t *ensemble; /* its id, of 16 bytes */
     int fd;                  /* an empty file or a pipe; stays open */
     bool with_keys;          /* include the keys of hosts, with their secrets */

@@ -54,11 +54,11 @@ static enum err inspect(const struct store_options *options,
     return err;
 }
 
-enum err inspect_store(const char *folder,
+enum err inspect_store(const char *dir,
                        enum err (*read)(void *arg, struct tree *tree, const struct kv *kv),
                        void *arg)
 {
-    return inspect(&(struct store_options){.folder = folder, .read_only = true}, read, arg);
+    return inspect(&(struct store_options){.dir = dir, .read_only = true}, read, arg);
 }
 
 struct scan {
@@ -94,10 +94,10 @@ static enum err hash_rows(void *arg, struct tree *tree, const struct kv *kv)
     return inspection->stop ? ERR_CANCELED : ERR_OK;
 }
 
-enum err inspect_all_rows(const char *folder, struct inspection *inspection)
+enum err inspect_all_rows(const char *dir, struct inspection *inspection)
 {
     const struct store_options options = {
-        .folder = folder, .read_only = true, .is_direct = inspection->is_direct};
+        .dir = dir, .read_only = true, .is_direct = inspection->is_direct};
 
     return inspect(&options, hash_rows, inspection);
 }

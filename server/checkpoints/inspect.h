@@ -11,9 +11,9 @@
 
 struct tree;
 
-/* Opens the store in `folder` and its tree, and returns the result of read(). The rows that only one replica keeps for
+/* Opens the store in `dir` and its tree, and returns the result of read(). The rows that only one replica keeps for
  * its readers are hidden. Fails with ERR_CORRUPT if any read has met damage, or like store_open. */
-enum err inspect_store(const char *folder,
+enum err inspect_store(const char *dir,
                        enum err (*read)(void *arg, struct tree *tree, const struct kv *kv),
                        void *arg);
 
@@ -27,4 +27,4 @@ struct inspection {
 };
 
 /* Reads all rows, so that RocksDB verifies their checksums. Fails like inspect_store, or with ERR_CANCELED. */
-enum err inspect_all_rows(const char *folder, struct inspection *inspection);
+enum err inspect_all_rows(const char *dir, struct inspection *inspection);

@@ -64,7 +64,7 @@ struct saver {
     bool must_restart; /* another client has taken over; the running step is discarded */
     atomic_bool stop;
     uv_work_t work;
-    char checkpoint[SAVE_PATH_BYTES]; /* folder of the checkpoint */
+    char checkpoint[SAVE_PATH_BYTES]; /* directory of the checkpoint */
     char file[SAVE_PATH_BYTES];
 };
 
@@ -82,7 +82,7 @@ static void discard(struct saver *saver)
     buffer_done(&saver->sent);
     saver->sent_offset = 0;
     (void)unlink(saver->file);
-    (void)disk_remove_folder(saver->checkpoint);
+    (void)disk_remove_dir(saver->checkpoint);
     saver->state = SAVER_IDLE;
 }
 
@@ -168,7 +168,7 @@ static void write_backup(uv_work_t *work)
     (void)close(saver->write_fd);
     /* Remove the checkpoint on this worker thread. The checkpoint may hold the last hard links to some files, and
      * deleting such files is slow. */
-    (void)disk_remove_folder(saver->checkpoint);
+    (void)disk_remove_dir(saver->checkpoint);
 }
 
 static void on_written(uv_work_t *work, int status)

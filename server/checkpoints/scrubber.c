@@ -21,7 +21,7 @@ struct scrubber {
     struct store *store;
     struct scrubber_env env;
     bool allows_direct;
-    char folder[SAVE_PATH_BYTES];
+    char dir[SAVE_PATH_BYTES];
     Wire__ScrubState state;
     bool awaits_checkpoint;
     bool was_damaged; /* at the start of this scrub */
@@ -42,8 +42,8 @@ struct scrubber *scrubber_new(uv_loop_t *loop, struct store *store, const char *
             (struct scrubber){.loop = loop, .store = store, .env = *env, .work.data = scrubber};
         (void)snprintf(file, sizeof file, "%s/store/CURRENT", data);
         scrubber->allows_direct = disk_allows_direct(file);
-        (void)snprintf(scrubber->folder, sizeof scrubber->folder, "%s/scrubbing", data);
-        (void)disk_remove_folder(scrubber->folder);
+        (void)snprintf(scrubber->dir, sizeof scrubber->dir, "%s/scrubbing", data);
+        (void)disk_remove_dir(scrubber->dir);
     }
     return scrubber;
 }
@@ -75,7 +75,7 @@ void scrubber_begin(struct scrubber *scrubber, uint64_t index)
                  "the disk\"");
     }
     scrubber->was_damaged = store_is_damaged(scrubber->store);
-    enum err err = store_checkpoint_start(scrubber->store, scrubber->folder);
+    enum err err = store_checkpoint_start(scrubber->store, scrubber->dir);
     scrubber->awaits_checkpoint = err == ERR_OK;
     if (err != ERR_OK) {
         end(scrubber, err);
@@ -86,8 +86,8 @@ static void inspect(uv_work_t *work)
 {
     struct scrubber *scrubber = work->data;
 
-    scrubber->err = inspect_all_rows(scrubber->folder, &scrubber->inspection);
-    (void)disk_remove_folder(scrubber->folder);
+    scrubber->err = inspect_all_rows(scrubber->dir, &scrubber->inspection);
+    (void)disk_remove_dir(scrubber->dir);
     scrubber->has_damaged_file =
         scrubber->err == ERR_OK &&
         scrubber->env.has_damaged_file(scrubber->env.context, scrubber->inspection.index,

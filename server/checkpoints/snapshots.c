@@ -39,14 +39,13 @@ struct snapshots {
 
 /* ---- struct snapshot_sender_env ---- */
 
-static enum err checkpoint(void *context, const char *folder, uint64_t *out_index,
-                           uint64_t *out_term)
+static enum err checkpoint(void *context, const char *dir, uint64_t *out_index, uint64_t *out_term)
 {
     struct snapshots *snapshots = context;
 
     *out_index = replica_applied(snapshots->replica, out_term);
     return store_is_damaged(snapshots->store) ? ERR_CORRUPT
-                                              : store_checkpoint_start(snapshots->store, folder);
+                                              : store_checkpoint_start(snapshots->store, dir);
 }
 
 static void ended(void *context, uint64_t replica, uint64_t index)
@@ -77,9 +76,9 @@ static bool fits(void *context, uint64_t index, uint64_t term, uint64_t bytes)
            replica_snapshot_offered(snapshots->replica, index, bytes);
 }
 
-static enum err verify(const char *folder, uint64_t index)
+static enum err verify(const char *dir, uint64_t index)
 {
-    return inspect_all_rows(folder, &(struct inspection){.index = index});
+    return inspect_all_rows(dir, &(struct inspection){.index = index});
 }
 
 static void on_complete(void *context)

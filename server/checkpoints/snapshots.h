@@ -17,7 +17,7 @@
 struct scrubber_env;
 struct snapshots;
 
-/* `data` is the data folder. `complete` is called once, when a received snapshot is ready to be installed by a restart.
+/* `data` is the data directory. `complete` is called once, when a received snapshot is ready to be installed by a restart.
  * The arguments must outlive the result. Returns NULL if out of memory. */
 struct snapshots *snapshots_new(const char *data, void (*complete)(void *arg), void *arg);
 

@@ -5,7 +5,7 @@
  *
  * Digests. Each replica notes the digest of its tree at every DIGEST_EVERY-th entry and sends it to all others. A
  * replica has diverged if its digest at an index differs from the digest of a majority of the voters. A diverged
- * replica stops, and its data folder is never served again. Digests are sent on a timer and not in Raft messages,
+ * replica stops, and its data directory is never served again. Digests are sent on a timer and not in Raft messages,
  * because consensus does not depend on them.
  *
  * Each write derives the new digest from the previous one, so a difference stays visible at every later index. The

@@ -3,7 +3,7 @@
  * Founds an ensemble, and lets an empty replica join one (docs/internals/consensus.md, "Forming an ensemble").
  *
  * Invariant: only the configured replica with the lowest id founds an ensemble. It does so only while every configured
- * replica reports an empty data folder.
+ * replica reports an empty data directory.
  */
 #include "server/ensemble/forming.h"
 

@@ -10,5 +10,5 @@
  * with ERR_MALFORMED, or with ERR_STRANGER if this replica is not a member. */
 enum err forming_join(struct replica *replica, const Wire__Form *form);
 /* Founds the ensemble if this replica is allowed to. Once the ensemble exists, sends a Form message to each member
- * whose data folder is empty. */
+ * whose data directory is empty. */
 void forming_iteration(struct replica *replica);

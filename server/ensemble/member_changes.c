@@ -7,7 +7,7 @@
  * When its hello arrives, its incarnation is recorded. When it has caught up, it becomes a voter. Each step is one
  * membership change, made by whichever replica is the leader at that time.
  *
- * A voter that comes back with a wiped data folder has a new incarnation. It is demoted to a learner, and then takes
+ * A voter that comes back with a wiped data directory has a new incarnation. It is demoted to a learner, and then takes
  * the same steps. The demotion happens only if the old incarnation is silent. If the old incarnation still answers, no
  * data was lost. An operator has merely given the same id to two processes.
  *
@@ -318,15 +318,15 @@ enum err member_changes_execute(const struct replica *replica, Wire__MembersChan
 
 /* ---- changes by the leader itself ---- */
 
-/* Makes the change that is due for this member, if any: demotes a voter whose data folder was wiped, records a new
+/* Makes the change that is due for this member, if any: demotes a voter whose data directory was wiped, records a new
  * incarnation, or promotes a joining learner that has caught up. Returns true if `member` was changed. */
 static bool step(const struct replica *replica, const struct raft_status *status,
                  struct raft_member *member)
 {
     const struct peer *peer = peers_find(replica->peers, member->id);
     const struct raft_peer_status *known = status_of(status, member->id);
-    /* True if the member has come back with a different data folder. This test compares incarnations and does not ask
-     * whether the folder is empty. The reason is that an earlier leader might have begun to fill the folder, and then
+    /* True if the member has come back with a different data directory. This test compares incarnations and does not ask
+     * whether the directory is empty. The reason is that an earlier leader might have begun to fill the directory, and then
      * failed before committing the membership change. */
     bool is_other = peer != NULL && peer->known && peer->incarnation != member->incarnation &&
                     replica_is_connected(replica, member->id);

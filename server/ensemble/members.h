@@ -58,7 +58,7 @@ struct peer {
     uint64_t id;
     uint64_t incarnation;
     bool known;                          /* the hello has arrived */
-    bool empty;                          /* its data folder is empty */
+    bool empty;                          /* its data directory is empty */
     bool refused;                        /* the peer was refused, which is logged once */
     uint32_t feature_level;              /* the highest level that it supports */
     char clients[ADDRESS_BYTES_MAX + 1]; /* its address for clients; "": no TCP */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Detects replicas with another past: their logs contradict ours, because the data folders of a majority were replaced
+ * Detects replicas with another past: their logs contradict ours, because the data directories of a majority were replaced
  * by older copies (docs/internals/consensus.md, "Damaged and old disks"). Event loop thread only.
  */
 #pragma once

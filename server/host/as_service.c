@@ -18,8 +18,8 @@
 #include "common/host/service.h"
 #include "server/host/owner.h"
 
-#define RUNTIME_FOLDER "/run/quorumfs" /* systemd makes it for the service */
-#define NEEDS_MAX      (OWNER_FILES + 3u)
+#define RUNTIME_DIR "/run/quorumfs" /* systemd makes it for the service */
+#define NEEDS_MAX   (OWNER_FILES + 3u)
 
 /* A path that the service needs, and the access that it needs. */
 struct need {
@@ -28,7 +28,7 @@ struct need {
     bool is_written;
     bool is_missing_data;
     int access;          /* for access(2) */
-    char path[PATH_MAX]; /* the path to check, which is `value` or its folder */
+    char path[PATH_MAX]; /* the path to check, which is `value` or its directory */
     char real[PATH_MAX]; /* with symlinks resolved */
 };
 
@@ -37,14 +37,14 @@ struct needs {
     struct need need[NEEDS_MAX];
 };
 
-static bool is_below(const char *path, const char *folder)
+static bool is_below(const char *path, const char *dir)
 {
-    size_t len = strlen(folder);
+    size_t len = strlen(dir);
 
-    return strncmp(path, folder, len) == 0 && (path[len] == '/' || path[len] == '\0');
+    return strncmp(path, dir, len) == 0 && (path[len] == '/' || path[len] == '\0');
 }
 
-static void folder_of(const char *path, char out[PATH_MAX])
+static void dir_of(const char *path, char out[PATH_MAX])
 {
     char copy[PATH_MAX];
 
@@ -77,30 +77,30 @@ static void list_needs(const struct config *config, const char *config_path, str
 {
     struct owner_file files[OWNER_FILES];
     size_t count = owner_list_files(config, files);
-    char folder[PATH_MAX];
+    char dir[PATH_MAX];
 
     add(out, "the configuration", config_path, config_path, R_OK);
     for (size_t i = 0; i < count; i++) {
         add(out, files[i].key, files[i].path, files[i].path,
             owner_gives_file(files[i].path, config_path) ? F_OK : R_OK);
     }
-    folder_of(config->data, folder);
+    dir_of(config->data, dir);
     if (access(config->data, F_OK) != 0) {
-        add_written(out, "data", config->data, folder,
-                    owner_makes_folder(config->data) ? X_OK : W_OK | X_OK);
+        add_written(out, "data", config->data, dir,
+                    owner_makes_dir(config->data) ? X_OK : W_OK | X_OK);
         out->need[out->count - 1].is_missing_data = true;
     } else {
         add_written(out, "data", config->data, config->data,
-                    owner_gives_folder(config->data) ? F_OK : R_OK | W_OK | X_OK);
+                    owner_gives_dir(config->data) ? F_OK : R_OK | W_OK | X_OK);
     }
-    folder_of(config->socket, folder);
-    if (config->socket[0] != '\0' && !is_below(folder, RUNTIME_FOLDER) &&
-        !is_below(folder, "/var" RUNTIME_FOLDER) && !is_below(folder, config->data)) {
-        if (access(folder, F_OK) != 0) {
-            /* The replica creates a missing folder itself, so check its parent. */
-            folder_of(folder, folder);
+    dir_of(config->socket, dir);
+    if (config->socket[0] != '\0' && !is_below(dir, RUNTIME_DIR) &&
+        !is_below(dir, "/var" RUNTIME_DIR) && !is_below(dir, config->data)) {
+        if (access(dir, F_OK) != 0) {
+            /* The replica creates a missing directory itself, so check its parent. */
+            dir_of(dir, dir);
         }
-        add_written(out, "socket", config->socket, folder, W_OK | X_OK);
+        add_written(out, "socket", config->socket, dir, W_OK | X_OK);
     }
 }
 
@@ -110,20 +110,20 @@ static void list_needs(const struct config *config, const char *config_path, str
 static enum err check_sandbox(const struct need *need, struct buffer *error)
 {
     static const struct {
-        const char *folder;
-        bool is_hidden; /* false: the folder is read-only */
+        const char *dir;
+        bool is_hidden; /* false: the directory is read-only */
     } restricted[] = {{"/home", true},  {"/root", true},    {"/run/user", true},
                       {"/tmp", true},   {"/var/tmp", true}, {"/usr", false},
                       {"/boot", false}, {"/efi", false},    {"/etc", false}};
 
     for (size_t i = 0; i < sizeof restricted / sizeof restricted[0]; i++) {
-        bool is_inside = is_below(need->real, restricted[i].folder) ||
-                         (restricted[i].is_hidden && is_below(need->path, restricted[i].folder));
+        bool is_inside = is_below(need->real, restricted[i].dir) ||
+                         (restricted[i].is_hidden && is_below(need->path, restricted[i].dir));
         if (is_inside && (restricted[i].is_hidden || need->is_written)) {
             return EXPLAIN(error, ERR_ACCESS,
                            "%s = %s: the service cannot %s %s: choose another directory", need->key,
                            need->value, restricted[i].is_hidden ? "see" : "write below",
-                           restricted[i].folder);
+                           restricted[i].dir);
         }
     }
     return ERR_OK;
@@ -204,22 +204,21 @@ enum err as_service_check(const struct config *config, const char *config_path,
     static struct needs needs; /* too large for the stack of a small machine */
     const struct passwd *user = service_user();
     bool is_as_shipped = service_is_as_shipped();
-    char folder[PATH_MAX];
+    char dir[PATH_MAX];
     char real[PATH_MAX];
     char path[PATH_MAX + NAME_MAX + 2];
 
     if (config_path == NULL || geteuid() != 0 || (user == NULL && !is_as_shipped)) {
         return ERR_OK;
     }
-    folder_of(config_path, folder);
-    if (realpath(folder, real) == NULL || realpath(SERVICE_FOLDER, folder) == NULL ||
-        strcmp(real, folder) != 0) {
+    dir_of(config_path, dir);
+    if (realpath(dir, real) == NULL || realpath(SERVICE_DIR, dir) == NULL ||
+        strcmp(real, dir) != 0) {
         return ERR_OK;
     }
     /* Continue from the root directory, because the service resolves relative paths from there. */
     const char *slash = strrchr(config_path, '/');
-    (void)snprintf(path, sizeof path, SERVICE_FOLDER "/%s",
-                   slash != NULL ? slash + 1 : config_path);
+    (void)snprintf(path, sizeof path, SERVICE_DIR "/%s", slash != NULL ? slash + 1 : config_path);
     if (chdir("/") != 0) {
         return err_from_errno(errno);
     }

@@ -72,7 +72,7 @@ struct config {
     struct raft_members members;         /* voters by ascending id, incarnations 0 */
 };
 
-/* The built-in default: one replica, id 1, data in ./quorum-data, 127.0.0.1:2181, the socket in the data folder. */
+/* The built-in default: one replica, id 1, data in ./quorum-data, 127.0.0.1:2181, the socket in the data directory. */
 void config_default(struct config *config);
 
 /* Reads the file. Its values override the defaults. With a file, the default socket is /run/quorumfs/quorumd.sock.

@@ -372,7 +372,7 @@ static enum err open_all(struct daemon *daemon, struct buffer *error)
     const struct config *config = daemon->config;
     enum err err = open_loop(daemon);
 
-    /* Take the lock before opening the sockets, which may be in the data folder. Threads are started only after both
+    /* Take the lock before opening the sockets, which may be in the data directory. Threads are started only after both
      * have succeeded. */
     if (err == ERR_OK) {
         err = identity_lock(config->data, &daemon->lock_fd, error);

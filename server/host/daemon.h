@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The replica process: opens the data folder, log, store and sockets, runs the event loop, and shuts down cleanly.
+ * The replica process: opens the data directory, log, store and sockets, runs the event loop, and shuts down cleanly.
  * Main thread only.
  */
 #pragma once

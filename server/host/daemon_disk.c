@@ -97,9 +97,9 @@ static bool has_damaged_log(const struct data *data, uint64_t index, atomic_bool
 }
 
 /* The scrub has just opened a copy of the cached bytes, so those are intact. */
-static int is_damaged_manifest(void *store, int folder_fd, const char *name)
+static int is_damaged_manifest(void *store, int dir_fd, const char *name)
 {
-    (void)folder_fd;
+    (void)dir_fd;
     return (strcmp(name, "CURRENT") == 0 || strncmp(name, "MANIFEST-", strlen("MANIFEST-")) == 0) &&
            disk_differs_from_cache(data_path(store, name).text);
 }
@@ -107,9 +107,9 @@ static int is_damaged_manifest(void *store, int folder_fd, const char *name)
 static bool has_damaged_file(void *context, uint64_t index, atomic_bool *stop)
 {
     const struct data *data = &((const struct daemon *)context)->data;
-    struct data_path store = data_path(data->folder, "store");
+    struct data_path store = data_path(data->dir, "store");
 
-    return identity_is_damaged(data->folder, data->identity.id) ||
+    return identity_is_damaged(data->dir, data->identity.id) ||
            disk_for_each(store.text, is_damaged_manifest, store.text) > 0 ||
            has_damaged_log(data, index, stop);
 }
@@ -148,13 +148,13 @@ void daemon_disk_close(struct daemon *daemon)
     if (daemon->disk.repair_index == 0) {
         return;
     }
-    enum err err = identity_save(data->folder, &data->identity, &error);
+    enum err err = identity_save(data->dir, &data->identity, &error);
     if (err == ERR_OK) {
         err = log_restore_tail(data->log);
     }
     /* The scrub has made these entries durable in the store. A snapshot that replaces the store may be older. */
     if (err == ERR_OK && daemon->restart == RESTART_REOPEN &&
-        !data_has(data->folder, "incoming.complete")) {
+        !data_has(data->dir, "incoming.complete")) {
         err = log_compact(data->log, daemon->disk.repair_index + 1);
     }
     if (err == ERR_OK) {

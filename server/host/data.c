@@ -45,8 +45,7 @@ enum err data_check_log(const struct data *data, struct buffer *error)
 {
     if (data->identity.formed && data->log_state.last_index == 0) {
         return EXPLAIN(error, ERR_CORRUPT,
-                       "%s/log is empty, but the identity file says that it held data",
-                       data->folder);
+                       "%s/log is empty, but the identity file says that it held data", data->dir);
     }
     return ERR_OK;
 }
@@ -68,7 +67,7 @@ enum err data_check_vote(const struct data *data, struct buffer *error)
             error, ERR_CORRUPT,
             "%s/log/vote is missing or damaged: this replica has lost its vote; move the data "
             "directory away and start again, and the other replicas rebuild this one",
-            data->folder);
+            data->dir);
     }
     return err;
 }
@@ -78,7 +77,7 @@ enum err data_explain_mismatch(const struct data *data, uint64_t applied, struct
     return EXPLAIN(error, ERR_CORRUPT,
                    "log and tree in %s do not match: applied %" PRIu64 ", log from %" PRIu64
                    " to %" PRIu64,
-                   data->folder, applied, data->log_state.first_index, data->log_state.last_index);
+                   data->dir, applied, data->log_state.first_index, data->log_state.last_index);
 }
 
 enum err data_explain_no_tree(const struct data *data, struct buffer *error)
@@ -89,7 +88,7 @@ enum err data_explain_no_tree(const struct data *data, struct buffer *error)
     return EXPLAIN(
         error, ERR_CORRUPT,
         "%s/store is damaged; if no other replica has the data, restore a backup with --restore",
-        data->folder);
+        data->dir);
 }
 
 /* ---- opening ---- */
@@ -115,15 +114,15 @@ static struct log_salvage find_salvage(const struct config *config, bool has_pee
     return salvage;
 }
 
-/* The result points to `folder`. */
-static struct log_options options_for(const struct config *config, const struct data_path *folder,
+/* The result points to `dir`. */
+static struct log_options options_for(const struct config *config, const struct data_path *dir,
                                       unsigned flags)
 {
     static struct log_io read_only; /* outlives the log */
 
     read_only = data_read_only_io();
     return (struct log_options){
-        .folder = folder->text,
+        .dir = dir->text,
         .io = (flags & DATA_LOG_READ_ONLY) != 0 ? &read_only : &log_io_system,
         .segment_bytes = config_segment_bytes(config),
         .give_up_damaged = (flags & DATA_LOG_GIVE_UP_DAMAGED) != 0,
@@ -134,8 +133,8 @@ static struct log_options options_for(const struct config *config, const struct 
 static struct log *preview_log(const struct config *config, unsigned flags,
                                const struct log_salvage *salvage, struct log_state *out_state)
 {
-    const struct data_path folder = data_path(config->data, "log");
-    struct log_options options = options_for(config, &folder, flags | DATA_LOG_READ_ONLY);
+    const struct data_path dir = data_path(config->data, "log");
+    struct log_options options = options_for(config, &dir, flags | DATA_LOG_READ_ONLY);
     struct log *log = NULL;
 
     options.salvage = salvage;
@@ -164,8 +163,8 @@ static enum err salvage_log(const struct config *config, struct log_options opti
 enum err data_open_log(const struct config *config, unsigned flags, struct log **out,
                        struct log_state *state, struct buffer *error)
 {
-    const struct data_path folder = data_path(config->data, "log");
-    const struct log_options options = options_for(config, &folder, flags);
+    const struct data_path dir = data_path(config->data, "log");
+    const struct log_options options = options_for(config, &dir, flags);
     enum err err = log_open(&options, out, state, error);
 
     if (err == ERR_CORRUPT && !options.give_up_damaged) {
@@ -196,14 +195,14 @@ void data_extend_log(struct data *data, const struct config *config)
     data->log_state = state;
 }
 
-enum err data_open_store(const char *folder, struct store_options options, struct store **out,
+enum err data_open_store(const char *dir, struct store_options options, struct store **out,
                          struct buffer *error)
 {
-    const struct data_path path = data_path(folder, "store");
-    const struct data_path log = data_path(folder, "log");
+    const struct data_path path = data_path(dir, "store");
+    const struct data_path log = data_path(dir, "log");
 
-    options.folder = path.text;
-    options.log_folder = log.text;
+    options.dir = path.text;
+    options.log_dir = log.text;
     return store_open(&options, out, error);
 }
 
@@ -236,8 +235,8 @@ static bool has_other_voters(const struct data *data, const struct config *confi
     if (log == NULL) {
         return false;
     }
-    if (data_has(data->folder, "store")) {
-        (void)inspect_store(data_path(data->folder, "store").text, read_members, &newest.members);
+    if (data_has(data->dir, "store")) {
+        (void)inspect_store(data_path(data->dir, "store").text, read_members, &newest.members);
     }
     enum err err = newest_members_find_in_log(MAX(salvage.index + 1, state.first_index),
                                               state.last_index, read_log, log, &newest);
@@ -303,12 +302,12 @@ static enum err check_store(const struct data *data, struct buffer *error)
 static enum err open_usable_store(struct data *data, const struct config *config,
                                   struct store_options options, struct buffer *error)
 {
-    const struct data_path empty = data_path(data->folder, "store.empty");
+    const struct data_path empty = data_path(data->dir, "store.empty");
     bool was_given_up = reexec_take_mark() && !data->installing;
 
     options.give_up = has_peers(data, config) ? give_up_store : NULL;
     enum err err =
-        was_given_up ? ERR_CORRUPT : data_open_store(data->folder, options, &data->store, error);
+        was_given_up ? ERR_CORRUPT : data_open_store(data->dir, options, &data->store, error);
     if (err == ERR_OK) {
         err = check_store(data, error);
     }
@@ -324,7 +323,7 @@ static enum err open_usable_store(struct data *data, const struct config *config
     data->installing = false;
     data->lacks_store = true;
     data->is_damaged = true;
-    options.folder = empty.text;
+    options.dir = empty.text;
     return store_open(&options, &data->store, error);
 }
 
@@ -338,16 +337,16 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
         .wake = wake,
         .wake_arg = arg};
 
-    *data = (struct data){.folder = config->data};
-    enum err err = identity_open(data->folder, config->id, incarnation, &data->identity, error);
+    *data = (struct data){.dir = config->data};
+    enum err err = identity_open(data->dir, config->id, incarnation, &data->identity, error);
     if (err == ERR_OK) {
-        err = identity_refuse_diverged(data->folder, error);
+        err = identity_refuse_diverged(data->dir, error);
     }
     if (err == ERR_OK) {
-        err = snapshot_install(data->folder, &data->installing, error);
+        err = snapshot_install(data->dir, &data->installing, error);
     }
     if (err == ERR_OK) {
-        data->lacks_store = snapshot_is_awaited(data->folder);
+        data->lacks_store = snapshot_is_awaited(data->dir);
         err = open_usable_log(data, config, error);
     }
     if (err != ERR_OK) {
@@ -423,13 +422,13 @@ enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct b
         err = restart_log(data, index, term);
     }
     if (err == ERR_OK) {
-        err = snapshot_install_end(data->folder);
+        err = snapshot_install_end(data->dir);
     }
     if (err != ERR_OK) {
         return EXPLAIN(error, err,
                        "cannot fit the log in %s, from entry %" PRIu64
                        " on, to the snapshot of entry %" PRIu64 ": %s",
-                       data->folder, data->log_state.first_index, index, err_text(err));
+                       data->dir, data->log_state.first_index, index, err_text(err));
     }
     log_info("daemon", "snapshot_installed", "index=%" PRIu64 " term=%" PRIu64 " log_from=%" PRIu64,
              index, term, data->log_state.first_index);
@@ -447,7 +446,7 @@ void data_close(struct data *data)
 
 void data_drop_store(const struct data *data)
 {
-    enum err err = snapshot_drop_store(data->folder);
+    enum err err = snapshot_drop_store(data->dir);
 
     if (err != ERR_OK) {
         log_warn("daemon", "store_not_dropped", "err=%s", err_name(err));
@@ -490,7 +489,7 @@ enum err data_form(struct data *data, const struct replica_identity *identity, s
     if (err != ERR_OK) {
         return EXPLAIN(error, err, "cannot write the first entry: %s", err_text(err));
     }
-    err = identity_save(data->folder, identity, error);
+    err = identity_save(data->dir, identity, error);
     if (err != ERR_OK) {
         return err;
     }

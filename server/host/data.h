@@ -14,7 +14,7 @@ struct newest_members;
 struct tree;
 
 struct data {
-    const char *folder;
+    const char *dir;
     struct replica_identity identity;
     struct log *log;
     struct log_state log_state;
@@ -25,7 +25,7 @@ struct data {
     bool is_damaged;  /* with lacks_store: the real store was not dropped, but cannot be used */
 };
 
-/* Opens everything, and installs a pending snapshot. The caller holds the folder's lock. A new folder gets an identity
+/* Opens everything, and installs a pending snapshot. The caller holds the directory's lock. A new directory gets an identity
  * with `incarnation`. The store thread calls `wake` to wake the event loop. On failure, `error` gets one sentence, and
  * the parts already opened stay open. */
 enum err data_open(struct data *data, const struct config *config, uint64_t incarnation,
@@ -59,8 +59,8 @@ enum err data_open_log(const struct config *config, unsigned flags, struct log *
 /* For a read-only log that was given up at its first damage: extends it up to the first damage that the store does not
  * cover. Leaves the log as it is if the result would not match the store. */
 void data_extend_log(struct data *data, const struct config *config);
-/* Opens DATA/store with store_open. Sets options.folder itself. */
-enum err data_open_store(const char *folder, struct store_options options, struct store **out,
+/* Opens DATA/store with store_open. Sets options.dir itself. */
+enum err data_open_store(const char *dir, struct store_options options, struct store **out,
                          struct buffer *error);
 /* Appends an entry with these members to the log. */
 enum err data_append_members(struct log *log, const struct raft_members *members, uint64_t index,

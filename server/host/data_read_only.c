@@ -76,6 +76,6 @@ struct log_io data_read_only_io(void)
     io.fallocate = pretend_allocate;
     io.rename = pretend_rename;
     io.unlink = pretend_unlink;
-    io.sync_folder = pretend_unlink;
+    io.sync_dir = pretend_unlink;
     return io;
 }

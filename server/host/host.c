@@ -17,27 +17,27 @@
 
 #include "server/host/identity.h"
 
-#define FILES_MAX 100000u /* maximum number of files scanned per folder */
+#define FILES_MAX 100000u /* maximum number of files scanned per directory */
 
-/* The total size of the files in a folder. */
-static uint64_t folder_bytes(const char *path)
+/* The total size of the files in a directory. */
+static uint64_t dir_bytes(const char *path)
 {
-    DIR *folder = opendir(path);
+    DIR *dir = opendir(path);
     const struct dirent *entry = NULL;
     struct stat attr;
     uint64_t bytes = 0;
 
-    if (folder == NULL) {
+    if (dir == NULL) {
         return 0;
     }
-    for (size_t count = 0; count < FILES_MAX && (entry = readdir(folder)) != NULL; count++) {
+    for (size_t count = 0; count < FILES_MAX && (entry = readdir(dir)) != NULL; count++) {
         if (entry->d_name[0] != '.' &&
-            fstatat(dirfd(folder), entry->d_name, &attr, AT_SYMLINK_NOFOLLOW) == 0 &&
+            fstatat(dirfd(dir), entry->d_name, &attr, AT_SYMLINK_NOFOLLOW) == 0 &&
             S_ISREG(attr.st_mode)) {
             bytes += (uint64_t)attr.st_size;
         }
     }
-    (void)closedir(folder);
+    (void)closedir(dir);
     return bytes;
 }
 
@@ -45,20 +45,20 @@ static uint64_t folder_bytes(const char *path)
  * listing tens of thousands of descriptors would block the loop. */
 static uint64_t count_open_files(void)
 {
-    DIR *folder = opendir("/proc/self/fd");
+    DIR *dir = opendir("/proc/self/fd");
     struct stat attr = {0};
     uint64_t count = 0;
 
-    if (folder == NULL) {
+    if (dir == NULL) {
         return 0;
     }
-    if (fstat(dirfd(folder), &attr) == 0) {
+    if (fstat(dirfd(dir), &attr) == 0) {
         count = (uint64_t)attr.st_size;
     }
-    for (bool is_old = count == 0; is_old && readdir(folder) != NULL;) {
+    for (bool is_old = count == 0; is_old && readdir(dir) != NULL;) {
         count++;
     }
-    (void)closedir(folder);
+    (void)closedir(dir);
     return count;
 }
 
@@ -70,8 +70,8 @@ static void describe_process(struct replica_host *out)
     if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
         out->files_max = files.rlim_cur;
     }
-    if (getcwd(out->folder, sizeof(out->folder)) == NULL) {
-        out->folder[0] = '\0';
+    if (getcwd(out->dir, sizeof(out->dir)) == NULL) {
+        out->dir[0] = '\0';
     }
 }
 
@@ -107,8 +107,8 @@ void host_describe(const struct config *config, struct replica_host *out)
 {
     out->client_port = config->listen_count != 0 ? config->listen[0].port : 0;
     (void)snprintf(out->data, sizeof(out->data), "%s", config->data);
-    out->store_bytes = folder_bytes(data_path(config->data, "store").text);
-    out->log_bytes = folder_bytes(data_path(config->data, "log").text);
+    out->store_bytes = dir_bytes(data_path(config->data, "store").text);
+    out->log_bytes = dir_bytes(data_path(config->data, "log").text);
     describe_process(out);
     if (user.found != NULL) {
         (void)snprintf(out->user, sizeof(out->user), "%s", user.found->pw_name);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Describes the process and its machine for ZooKeeper's four-letter words. This module queries the kernel and scans two
- * folders, which takes less than a millisecond with a few hundred files. Event loop thread only.
+ * directories, which takes less than a millisecond with a few hundred files. Event loop thread only.
  */
 #pragma once
 

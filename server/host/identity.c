@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The lock and the identity file of a data folder.
+ * The lock and the identity file of a data directory.
  *
  * The identity file is human-readable text of `key value` lines. The last line is the checksum of the bytes before
  * it:
@@ -57,10 +57,10 @@ static enum err failed(struct buffer *error, const char *what, const char *path,
     return errno_value == EWOULDBLOCK ? ERR_BUSY : err_from_errno(errno_value);
 }
 
-/* Makes the folder's entries durable. */
-static enum err sync_folder(const char *folder, struct buffer *error)
+/* Makes the directory's entries durable. */
+static enum err sync_dir(const char *dir, struct buffer *error)
 {
-    return disk_sync(folder) == 0 ? ERR_OK : failed(error, "sync", folder, errno);
+    return disk_sync(dir) == 0 ? ERR_OK : failed(error, "sync", dir, errno);
 }
 
 /* ---- the lock ---- */
@@ -99,12 +99,12 @@ static enum err refuse_dead_links(const char *data, struct buffer *error)
     return refuse_dead_link(data_path(data, "store").text, error);
 }
 
-static enum err make_folder(const char *path, struct buffer *error)
+static enum err make_dir(const char *path, struct buffer *error)
 {
     return mkdir(path, 0700) == 0 || errno == EEXIST ? ERR_OK : failed(error, "make", path, errno);
 }
 
-/* Takes the lock. Also writes to the lock file, so that an unwritable folder is detected early. */
+/* Takes the lock. Also writes to the lock file, so that an unwritable directory is detected early. */
 static enum err take_lock(int fd, const char *path, struct buffer *error)
 {
     char pid[32];
@@ -128,7 +128,7 @@ enum err identity_lock(const char *data, int *out_lock_fd, struct buffer *error)
     enum err err = refuse_dead_links(data, error);
 
     if (err == ERR_OK) {
-        err = make_folder(data, error);
+        err = make_dir(data, error);
     }
     if (err != ERR_OK) {
         return err;
@@ -139,7 +139,7 @@ enum err identity_lock(const char *data, int *out_lock_fd, struct buffer *error)
     }
     err = take_lock(fd, path.text, error);
     if (err == ERR_OK) {
-        err = make_folder(data_path(data, "log").text, error);
+        err = make_dir(data_path(data, "log").text, error);
     }
     if (err != ERR_OK) {
         (void)close(fd);
@@ -226,7 +226,7 @@ enum err identity_save(const char *data, const struct replica_identity *identity
     if (err != ERR_OK) {
         return err;
     }
-    return rename(temporary.text, path.text) == 0 ? sync_folder(data, error)
+    return rename(temporary.text, path.text) == 0 ? sync_dir(data, error)
                                                   : failed(error, "replace", path.text, errno);
 }
 
@@ -242,7 +242,7 @@ enum err identity_note_diverged(const char *data, uint64_t index, struct buffer 
     enum err written = write_file(data_path(data, "diverged").text, &text, error);
     buffer_done(&text);
     /* On a full disk the file may stay empty. That is harmless, because only its existence matters. */
-    enum err err = sync_folder(data, error);
+    enum err err = sync_dir(data, error);
     return written != ERR_OK && written != ERR_NO_SPACE ? written : err;
 }
 
@@ -265,7 +265,7 @@ enum err identity_clear_diverged(const char *data, struct buffer *error)
     if (unlink(path.text) != 0 && errno != ENOENT) {
         return failed(error, "remove", path.text, errno);
     }
-    return sync_folder(data, error);
+    return sync_dir(data, error);
 }
 
 /* ---- reading ---- */
@@ -377,21 +377,21 @@ static enum err read_identity(int fd, const char *path, struct replica_identity 
     return ERR_OK;
 }
 
-/* Fails if the subfolder contains files or cannot be read. A missing subfolder is accepted. */
+/* Fails if the subdirectory contains files or cannot be read. A missing subdirectory is accepted. */
 static enum err refuse_files(const char *data, const char *name, struct buffer *error)
 {
     const struct data_path path = data_path(data, name);
     const struct dirent *entry = NULL;
     bool any = false;
-    DIR *folder = opendir(path.text);
+    DIR *dir = opendir(path.text);
 
-    if (folder == NULL) {
+    if (dir == NULL) {
         return errno == ENOENT ? ERR_OK : failed(error, "read", path.text, errno);
     }
-    while (!any && (entry = readdir(folder)) != NULL) {
+    while (!any && (entry = readdir(dir)) != NULL) {
         any = strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
     }
-    (void)closedir(folder);
+    (void)closedir(dir);
     if (any) {
         (void)buffer_printf(error,
                             "%s holds files, but %s has no identity file: this replica may have "
@@ -401,7 +401,7 @@ static enum err refuse_files(const char *data, const char *name, struct buffer *
     return any ? ERR_CORRUPT : ERR_OK;
 }
 
-/* Splits the path `data` into parent folder and last component. For example, "a/b" becomes "a/." and "b". */
+/* Splits the path `data` into parent directory and last component. For example, "a/b" becomes "a/." and "b". */
 static void split(const char *data, char parent[DATA_PATH_BYTES], char name[DATA_PATH_BYTES])
 {
     size_t end = strlen(data);
@@ -426,21 +426,21 @@ static bool has_comment(const char *entry, const char *name)
     return blanks > 0 && entry[len + blanks] == '#';
 }
 
-/* Refuses to start with an empty folder "q" if a sibling folder such as "q # tree" holds a replica. Older releases
- * created such folders: they treated a comment after `data = q` as part of the name. Without this check, removing the
+/* Refuses to start with an empty directory "q" if a sibling directory such as "q # tree" holds a replica. Older releases
+ * created such directories: they treated a comment after `data = q` as part of the name. Without this check, removing the
  * comment would start the replica without its data. */
 static enum err refuse_commented_name(const char *data, struct buffer *error)
 {
-    char folder[DATA_PATH_BYTES];
+    char dir[DATA_PATH_BYTES];
     char name[DATA_PATH_BYTES];
     char path[DATA_PATH_BYTES + NAME_MAX + 16];
     const struct dirent *entry = NULL;
     enum err err = ERR_OK;
 
-    split(data, folder, name);
-    DIR *parent = opendir(folder);
+    split(data, dir, name);
+    DIR *parent = opendir(dir);
     while (err == ERR_OK && parent != NULL && (entry = readdir(parent)) != NULL) {
-        (void)snprintf(path, sizeof(path), "%s/%s/identity", folder, entry->d_name);
+        (void)snprintf(path, sizeof(path), "%s/%s/identity", dir, entry->d_name);
         if (has_comment(entry->d_name, name) && access(path, F_OK) == 0) {
             err = EXPLAIN(error, ERR_CONFIG,
                           "%s holds no replica, but \"%s\" beside it does: an older release "
@@ -454,7 +454,7 @@ static enum err refuse_commented_name(const char *data, struct buffer *error)
     return err;
 }
 
-/* Checks that a folder without an identity is safe to use for a new replica. */
+/* Checks that a directory without an identity is safe to use for a new replica. */
 static enum err check_unused(const char *data, struct buffer *error)
 {
     enum err err = refuse_files(data, "log", error);
@@ -520,17 +520,17 @@ enum err identity_open(const char *data, uint64_t id, uint64_t incarnation,
 
 /* ---- read-only checks ---- */
 
-/* Checks that `path` is writable. If `path` is missing, checks that it could be created in `folder`. */
-static enum err try_writing(const char *path, const char *folder, const char *what,
+/* Checks that `path` is writable. If `path` is missing, checks that it could be created in `dir`. */
+static enum err try_writing(const char *path, const char *dir, const char *what,
                             struct buffer *error)
 {
     bool may = faccessat(AT_FDCWD, path, W_OK, AT_EACCESS) == 0 ||
-               (errno == ENOENT && faccessat(AT_FDCWD, folder, W_OK | X_OK, AT_EACCESS) == 0);
+               (errno == ENOENT && faccessat(AT_FDCWD, dir, W_OK | X_OK, AT_EACCESS) == 0);
 
     return may ? ERR_OK : failed(error, what, path, errno);
 }
 
-/* Checks that a start could write each file and folder that it must write. The log checks its own files. */
+/* Checks that a start could write each file and directory that it must write. The log checks its own files. */
 static enum err try_contents(const char *data, struct buffer *error)
 {
     const struct data_path lock = data_path(data, "lock");

@@ -4,7 +4,7 @@
  *
  * A cgroup is subject to its own limits and to those of all its ancestors. So the limit files are read at every level
  * of the cgroup's path. Missing levels are skipped. They occur in containers: the process might be given the host's
- * path, and only the topmost folders of that path exist in the container.
+ * path, and only the topmost directories of that path exist in the container.
  */
 #include "server/host/memory.h"
 
@@ -29,7 +29,7 @@
 /* Returning this much takes a few milliseconds of the event loop. */
 #define GIVEN_BYTES_MAX (64u * MIB)
 
-/* Reads the limit from a cgroup's file. Returns UINT64_MAX if the file is missing or says "max". `mount` is the folder
+/* Reads the limit from a cgroup's file. Returns UINT64_MAX if the file is missing or says "max". `mount` is the directory
  * where the cgroup's hierarchy is mounted. */
 static uint64_t read_limit(const char *root, const char *mount, const char *group, const char *name)
 {

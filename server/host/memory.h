@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Returns the limit in bytes. `root` is the folder that contains proc and sys. It is "" except in tests. */
+/* Returns the limit in bytes. `root` is the directory that contains proc and sys. It is "" except in tests. */
 uint64_t memory_limit(const char *root);
 
 /* Returns heap to the kernel that was free at this call and at the one before. Call about once a second. *free_bytes

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Chowns files to the service's user. Symlinks inside the data folder are never followed, because root does not trust
- * the user who owns that folder.
+ * Chowns files to the service's user. Symlinks inside the data directory are never followed, because root does not trust
+ * the user who owns that directory.
  */
 #include "server/host/owner.h"
 
@@ -21,10 +21,10 @@
 
 #include "server/host/identity.h"
 
-#define FOLDERS_OPEN_MAX 16
-#define PACKAGE_DATA     "/var/lib/quorumfs"
+#define DIRS_OPEN_MAX 16
+#define PACKAGE_DATA  "/var/lib/quorumfs"
 
-/* The names that a replica creates in its data folder. A file with any other name might belong to an unrelated
+/* The names that a replica creates in its data directory. A file with any other name might belong to an unrelated
  * program. */
 static const char *const replica_names[] = {"identity",    "identity.new", "lock",
                                             "log",         "diverged",     "store",
@@ -56,18 +56,18 @@ static int chown_entry(const char *path, const struct stat *found, int kind, str
     if (place->level == 0) {
         walk.device = found->st_dev;
     }
-    /* Do not descend into a different filesystem. Compare the devices of folders only: on overlayfs, a file and its
-     * folder have different devices. For the same reason, FTW_MOUNT cannot be used. */
+    /* Do not descend into a different filesystem. Compare the devices of directories only: on overlayfs, a file and its
+     * directory have different devices. For the same reason, FTW_MOUNT cannot be used. */
     if (kind == FTW_D && found->st_dev != walk.device) {
         return FTW_SKIP_SUBTREE;
     }
-    /* Chown the last component only, relative to the folder that nftw has entered. The full path would be unsafe,
-     * because the running replica could replace one of its folders with a symlink. */
+    /* Chown the last component only, relative to the directory that nftw has entered. The full path would be unsafe,
+     * because the running replica could replace one of its directories with a symlink. */
     return chown_one(path, path + place->base, found) ? FTW_CONTINUE : FTW_STOP;
 }
 
-/* True if this directory entry shows that the data folder has been used. lost+found does not count, because every new
- * disk has it. The lock file and the log folder do not count, because a failed start leaves them behind. */
+/* True if this directory entry shows that the data directory has been used. lost+found does not count, because every new
+ * disk has it. The lock file and the log directory do not count, because a failed start leaves them behind. */
 static bool is_foreign(const struct dirent *entry)
 {
     static const char *const names[] = {".", "..", "lost+found", "lock", "log"};
@@ -80,9 +80,9 @@ static bool is_foreign(const struct dirent *entry)
     return true;
 }
 
-static bool is_unused(const char *folder)
+static bool is_unused(const char *dir_path)
 {
-    DIR *dir = opendir(folder);
+    DIR *dir = opendir(dir_path);
     const struct dirent *entry = NULL;
 
     if (dir == NULL) {
@@ -96,7 +96,7 @@ static bool is_unused(const char *folder)
     return has_nothing;
 }
 
-static bool real_folder_of(const char *path, char out[PATH_MAX])
+static bool real_dir_of(const char *path, char out[PATH_MAX])
 {
     char copy[PATH_MAX];
 
@@ -106,7 +106,7 @@ static bool real_folder_of(const char *path, char out[PATH_MAX])
 
 static enum err chown_tree(const char *path)
 {
-    if (nftw(path, chown_entry, FOLDERS_OPEN_MAX, FTW_PHYS | FTW_CHDIR | FTW_ACTIONRETVAL) == 0 ||
+    if (nftw(path, chown_entry, DIRS_OPEN_MAX, FTW_PHYS | FTW_CHDIR | FTW_ACTIONRETVAL) == 0 ||
         errno == ENOENT) {
         return ERR_OK;
     }
@@ -116,7 +116,7 @@ static enum err chown_tree(const char *path)
     return ERR_IO;
 }
 
-/* Fails if a replica is running on the folder as a different user, because after the chown it would lose access to its
+/* Fails if a replica is running on the directory as a different user, because after the chown it would lose access to its
  * files and exit. This applies to root too, because a replica from `make install` runs as root without capabilities. */
 static enum err refuse_running(const struct config *config)
 {
@@ -125,7 +125,7 @@ static enum err refuse_running(const struct config *config)
     struct stat process;
     char path[32];
 
-    /* Errors are ignored here, because the replica reports a damaged folder when it starts. */
+    /* Errors are ignored here, because the replica reports a damaged directory when it starts. */
     (void)identity_inspect(config->data, config->id, &found, &ignored);
     buffer_done(&ignored);
     (void)snprintf(path, sizeof(path), "/proc/%" PRIu64, found.pid);
@@ -138,16 +138,16 @@ static enum err refuse_running(const struct config *config)
                    config->data, found.pid, walk.user->pw_name);
 }
 
-/* Refuses a data folder that does not exist. The folder might be on a disk that is not mounted. With a new folder in
+/* Refuses a data directory that does not exist. The directory might be on a disk that is not mounted. With a new directory in
  * its place, the replica would assume a lost disk or form an empty ensemble. */
 static enum err refuse_missing(const char *data)
 {
     char parent[PATH_MAX];
     struct stat found;
 
-    if (real_folder_of(data, parent) && stat(parent, &found) == 0 &&
+    if (real_dir_of(data, parent) && stat(parent, &found) == 0 &&
         found.st_uid == walk.user->pw_uid) {
-        return ERR_OK; /* The replica can create the folder itself. */
+        return ERR_OK; /* The replica can create the directory itself. */
     }
     return EXPLAIN(walk.error, ERR_NO_NODE,
                    "the data directory %s does not exist: mount its disk, or create it", data);
@@ -158,17 +158,17 @@ static enum err chown_data(const char *data)
     char real[PATH_MAX];
     struct stat found;
 
-    if (owner_makes_folder(data) && mkdir(data, 0700) != 0 && errno != EEXIST) {
+    if (owner_makes_dir(data) && mkdir(data, 0700) != 0 && errno != EEXIST) {
         return EXPLAIN(walk.error, ERR_IO, "cannot make %s: %s", data, strerror(errno));
     }
-    /* Resolve the path first, because the folder may be a symlink to another disk. */
+    /* Resolve the path first, because the directory may be a symlink to another disk. */
     if (realpath(data, real) == NULL || lstat(real, &found) != 0) {
         if (errno == ENOENT) {
             return refuse_missing(data);
         }
         return EXPLAIN(walk.error, ERR_IO, "cannot read %s: %s", data, strerror(errno));
     }
-    if (!owner_gives_folder(real)) {
+    if (!owner_gives_dir(real)) {
         return ERR_OK;
     }
     enum err err = chown_one(real, real, &found) ? ERR_OK : ERR_IO;
@@ -205,15 +205,15 @@ bool owner_gives_file(const char *path, const char *config_path)
     char other[PATH_MAX];
     struct stat found;
 
-    if (lstat(path, &found) != 0 || !S_ISREG(found.st_mode) || !real_folder_of(config_path, ours) ||
-        !real_folder_of(path, other) || strncmp(other, ours, strlen(ours)) != 0) {
+    if (lstat(path, &found) != 0 || !S_ISREG(found.st_mode) || !real_dir_of(config_path, ours) ||
+        !real_dir_of(path, other) || strncmp(other, ours, strlen(ours)) != 0) {
         return false;
     }
     char next = other[strlen(ours)];
     return next == '\0' || (next == '/' && strcmp(basename(ours), "quorumfs") == 0);
 }
 
-bool owner_gives_folder(const char *data)
+bool owner_gives_dir(const char *data)
 {
     char path[PATH_MAX + sizeof("/identity")];
 
@@ -221,7 +221,7 @@ bool owner_gives_folder(const char *data)
     return access(path, F_OK) == 0 || is_unused(data);
 }
 
-bool owner_makes_folder(const char *data)
+bool owner_makes_dir(const char *data)
 {
     return strcmp(data, PACKAGE_DATA) == 0 || strcmp(data, PACKAGE_DATA "/") == 0;
 }

@@ -25,7 +25,7 @@
 
 /* ---- addresses ---- */
 
-/* True if a replica is running on the data folder and listens on this port. A replica of an older release does not
+/* True if a replica is running on the data directory and listens on this port. A replica of an older release does not
  * record its ports. Such a replica is assumed to listen on every port. */
 static bool has_port(const struct identity_found *found, uint16_t port)
 {
@@ -160,15 +160,15 @@ static enum err check_tree(const struct config *config, const struct data *data,
  * must then begin with entry 1. */
 static enum err try_store(const struct config *config, struct data *data, struct buffer *error)
 {
-    if (data_has(data->folder, "incoming.complete") || data_has(data->folder, "store.dropped")) {
+    if (data_has(data->dir, "incoming.complete") || data_has(data->dir, "store.dropped")) {
         return ERR_OK;
     }
-    if (!data_has(data->folder, "store")) {
+    if (!data_has(data->dir, "store")) {
         return data->log_state.first_index > 1 ? data_explain_mismatch(data, /* applied */ 0, error)
                                                : ERR_OK;
     }
-    enum err err = data_open_store(data->folder, (struct store_options){.read_only = true},
-                                   &data->store, error);
+    enum err err =
+        data_open_store(data->dir, (struct store_options){.read_only = true}, &data->store, error);
     if (err != ERR_OK) {
         return err;
     }
@@ -185,7 +185,7 @@ static enum err try_store(const struct config *config, struct data *data, struct
 static enum err try_data(const struct config *config, const struct replica_identity *identity,
                          struct buffer *error)
 {
-    struct data data = {.folder = config->data, .identity = *identity};
+    struct data data = {.dir = config->data, .identity = *identity};
     enum err err = identity_refuse_diverged(config->data, error);
 
     if (err == ERR_OK) {

@@ -10,13 +10,13 @@
 #include "server/host/config.h"
 
 struct preflight_result {
-    bool is_running; /* a replica is running on the data folder */
+    bool is_running; /* a replica is running on the data directory */
     struct validity certificates;
 };
 
-/* Checks the addresses, the certificates and the data folder, without changing anything. The folder must be writable,
+/* Checks the addresses, the certificates and the data directory, without changing anything. The directory must be writable,
  * and have the right identity and enough space. Its log and tree must be intact and must match. If a replica is running
- * on the folder, the space, the log and the tree are not checked. The ports and the lock of that replica cause no
+ * on the directory, the space, the log and the tree are not checked. The ports and the lock of that replica cause no
  * error, because a restart would release them. Before the ensemble has formed, an unresolvable member name is an error
  * too. */
 enum err preflight(const struct config *config, struct preflight_result *out, struct buffer *error);

@@ -14,7 +14,7 @@
 
 #define START_MIB         2u
 #define START_INODES      8u           /* RocksDB makes new files before it removes the old ones */
-#define FIRST_INODES      32u          /* all files and folders of a new replica */
+#define FIRST_INODES      32u          /* all files and directories of a new replica */
 #define RESERVE_BYTES_MIN (128u * KIB) /* a smaller reserve does not open the store */
 
 static uint64_t allocated_bytes(const char *data, const char *name)
@@ -30,21 +30,20 @@ static enum err check_disk(const char *data, const char *name, unsigned mib, uns
 {
     struct data_path path = data_path(data, name);
     struct statvfs disk;
-    const char *folder = path.text;
+    const char *dir = path.text;
 
-    for (int depth = 0; statvfs(folder, &disk) != 0; depth++) {
+    for (int depth = 0; statvfs(dir, &disk) != 0; depth++) {
         if (depth == 2) {
-            return ERR_OK; /* The folder above the data folder has passed the other checks. */
+            return ERR_OK; /* The directory above the data directory has passed the other checks. */
         }
-        folder = dirname(path.text);
+        dir = dirname(path.text);
     }
     if (disk.f_blocks != 0 && (uint64_t)disk.f_bavail * disk.f_frsize < (uint64_t)mib * MIB) {
-        return EXPLAIN(error, ERR_NO_SPACE, "the disk of %s is full: free %u MiB there", folder,
-                       mib);
+        return EXPLAIN(error, ERR_NO_SPACE, "the disk of %s is full: free %u MiB there", dir, mib);
     }
     if (disk.f_files != 0 && disk.f_favail < inodes) {
         return EXPLAIN(error, ERR_NO_SPACE,
-                       "the disk of %s has too few free inodes: remove %u files there", folder,
+                       "the disk of %s has too few free inodes: remove %u files there", dir,
                        inodes);
     }
     return ERR_OK;

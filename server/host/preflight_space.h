@@ -6,6 +6,6 @@
 
 #include "server/host/explain.h"
 
-/* Fails with ERR_NO_SPACE and a sentence in `error` if the disks of the data folder lack the bytes or the inodes for a
- * start. The folder may be missing, but no replica may run on it. A store with its reserve needs no free bytes. */
+/* Fails with ERR_NO_SPACE and a sentence in `error` if the disks of the data directory lack the bytes or the inodes for a
+ * start. The directory may be missing, but no replica may run on it. A store with its reserve needs no free bytes. */
 enum err preflight_space(const char *data, struct buffer *error);

@@ -42,23 +42,23 @@ struct survivor {
 /* ---- opening ---- */
 
 /* Must run before anything is opened, because opening creates missing files. */
-static enum err check_folder(const struct survivor *survivor, struct buffer *error)
+static enum err check_dir(const struct survivor *survivor, struct buffer *error)
 {
-    if (!data_has(survivor->data.folder, "identity")) {
-        return EXPLAIN(error, ERR_INVALID, "%s holds no replica", survivor->data.folder);
+    if (!data_has(survivor->data.dir, "identity")) {
+        return EXPLAIN(error, ERR_INVALID, "%s holds no replica", survivor->data.dir);
     }
-    if (data_has(survivor->data.folder, "incoming.complete")) {
+    if (data_has(survivor->data.dir, "incoming.complete")) {
         return EXPLAIN(error, ERR_INVALID,
                        "%s holds a snapshot that is not installed yet: start this replica, stop it "
                        "after it has "
                        "installed the snapshot, and try again",
-                       survivor->data.folder);
+                       survivor->data.dir);
     }
-    if (data_has(survivor->data.folder, "store.dropped")) {
+    if (data_has(survivor->data.dir, "store.dropped")) {
         return EXPLAIN(error, ERR_INVALID,
                        "%s has no tree, because it was waiting for a snapshot: recover another "
                        "replica",
-                       survivor->data.folder);
+                       survivor->data.dir);
     }
     return ERR_OK;
 }
@@ -83,7 +83,7 @@ static enum err new_ensemble(struct survivor *survivor, struct buffer *error)
     if (getrandom(identity->ensemble, ENSEMBLE_ID_BYTES, 0) != (ssize_t)ENSEMBLE_ID_BYTES) {
         return EXPLAIN(error, ERR_IO, "cannot get random bytes for the id of the ensemble");
     }
-    return identity_save(survivor->data.folder, identity, error);
+    return identity_save(survivor->data.dir, identity, error);
 }
 
 /* Opens the log. A damaged log is an error unless `yes` is set. With `yes`, a damaged log is opened read-only and
@@ -110,7 +110,7 @@ static enum err open_log(struct survivor *survivor, bool yes, struct buffer *err
 static enum err open_tree(struct survivor *survivor, struct buffer *error)
 {
     struct data *data = &survivor->data;
-    enum err err = data_open_store(data->folder, (struct store_options){0}, &data->store, error);
+    enum err err = data_open_store(data->dir, (struct store_options){0}, &data->store, error);
 
     if (err != ERR_OK) {
         return err;
@@ -148,10 +148,10 @@ static enum err check_log_matches(struct survivor *survivor, struct buffer *erro
 
 static enum err open_all(struct survivor *survivor, bool yes, struct buffer *error)
 {
-    enum err err = check_folder(survivor, error);
+    enum err err = check_dir(survivor, error);
 
     if (err == ERR_OK) {
-        err = identity_lock(survivor->data.folder, &survivor->lock_fd, error);
+        err = identity_lock(survivor->data.dir, &survivor->lock_fd, error);
     }
     if (err == ERR_OK) {
         err = open_identity(survivor, error);
@@ -175,14 +175,14 @@ static enum err find_members(struct survivor *survivor, struct buffer *error)
     enum err err = data_find_members(&survivor->data, survivor->tree, &survivor->newest);
 
     if (err != ERR_OK) {
-        (void)buffer_printf(error, "cannot read the members in %s: %s", survivor->data.folder,
+        (void)buffer_printf(error, "cannot read the members in %s: %s", survivor->data.dir,
                             err_text(err));
     }
     return err;
 }
 
 /* Finds this replica among the members. Returns NULL if the replica was removed. Also returns NULL if the member with
- * this id had a different data folder. */
+ * this id had a different data directory. */
 static const struct raft_member *find_self(const struct survivor *survivor)
 {
     const struct raft_member *self =
@@ -270,7 +270,7 @@ static uint64_t find_blocked_entry(const struct data *data)
     struct replay replay = {.log = data->log, .last_index = data->log_state.last_index};
 
     if (store_is_damaged(data->store)) {
-        (void)inspect_store(data_path(data->folder, "store").text, try_log, &replay);
+        (void)inspect_store(data_path(data->dir, "store").text, try_log, &replay);
         drop_entries(&replay);
     }
     return replay.index;
@@ -307,7 +307,7 @@ static void print_members(struct buffer *text, const struct survivor *survivor)
 static void describe_survivor(struct buffer *text, const struct survivor *survivor)
 {
     (void)buffer_printf(text, "replica        %" PRIu64 ", data in %s\n",
-                        survivor->data.identity.id, survivor->data.folder);
+                        survivor->data.identity.id, survivor->data.dir);
     print_ensemble(text, "ensemble       ", survivor);
     (void)buffer_printf(text,
                         "applied index  %" PRIu64 "\n"
@@ -334,7 +334,7 @@ static void describe_consequences(struct buffer *text, const struct survivor *su
         (void)buffer_printf(text,
                             "This replica was a learner: its log may lack committed entries.\n");
     }
-    if (data_has(survivor->data.folder, "diverged")) {
+    if (data_has(survivor->data.dir, "diverged")) {
         (void)buffer_printf(text,
                             "The tree of this replica differed from that of the majority: choose "
                             "another one if you can.\n");
@@ -449,10 +449,10 @@ static enum err form_ensemble(struct survivor *survivor, struct buffer *text, st
             error, err,
             "cannot write the tree and the log in %s: %s; this replica has left its ensemble "
             "but has not formed a new one: run the command again",
-            survivor->data.folder, err_text(err));
+            survivor->data.dir, err_text(err));
     }
     print_ensemble(text, "This replica is now the only member of the ensemble ", survivor);
-    return identity_clear_diverged(survivor->data.folder, error);
+    return identity_clear_diverged(survivor->data.dir, error);
 }
 
 /* Describes the surviving replica. Recovers it if recovery is needed and the operator has confirmed it with `yes`. */
@@ -460,10 +460,10 @@ static enum err decide(struct survivor *survivor, bool yes, enum recover_result 
                        struct buffer *text, struct buffer *error)
 {
     const struct data *data = &survivor->data;
-    /* A replica that is the only voter needs no recovery, unless its folder is marked as diverged. Then the folder is
+    /* A replica that is the only voter needs no recovery, unless its directory is marked as diverged. Then the directory is
      * an old copy, from before the ensemble gained members, and recovery must give it a new ensemble of its own. */
     bool is_alone = newest_members_is_alone(&survivor->newest, &data->log_state, &data->identity) &&
-                    !data_has(data->folder, "diverged") && !data->log_state.gave_up &&
+                    !data_has(data->dir, "diverged") && !data->log_state.gave_up &&
                     !is_log_superseded(survivor) && survivor->blocked_index == 0;
 
     describe_survivor(text, survivor);
@@ -496,7 +496,7 @@ static enum err recover(struct survivor survivor, bool yes, enum recover_result 
     const struct config *config = survivor.config;
 
     survivor.lock_fd = -1;
-    survivor.data.folder = config->data;
+    survivor.data.dir = config->data;
     *out = RECOVER_NEEDED;
     enum err err = open_all(&survivor, yes, error);
     if (err == ERR_OK) {

@@ -2,7 +2,7 @@
  *
  * Implements `quorumd --recover-alone`, which turns one surviving replica into an ensemble of its own after a majority
  * is permanently lost (docs/using/troubleshooting.md, "A majority is lost"). No replica may be running on the data
- * folder.
+ * directory.
  *
  * Each step is made durable before the next:
  *     1. The identity gets a new random ensemble id.
@@ -33,14 +33,14 @@ enum recover_result {
     RECOVER_DONE,
 };
 
-/* Opens the data folder in the same way as a normal start. `text` gets a description of the folder's content and of the
+/* Opens the data directory in the same way as a normal start. `text` gets a description of the directory's content and of the
  * data that will be lost. Recovers the replica if `yes` is true. The process must exit afterwards. On failure, `error`
- * gets one sentence. Fails with ERR_CONFIG if the folder has a different id. Fails with ERR_INVALID if the folder holds
- * no ensemble or has a pending snapshot. Fails with ERR_BUSY if a replica is running on the folder. After ERR_CORRUPT,
+ * gets one sentence. Fails with ERR_CONFIG if the directory has a different id. Fails with ERR_INVALID if the directory holds
+ * no ensemble or has a pending snapshot. Fails with ERR_BUSY if a replica is running on the directory. After ERR_CORRUPT,
  * ERR_IO, ERR_NO_SPACE or ERR_MEMORY, the operator can fix the cause and try again. */
 enum err recover_alone(const struct config *config, bool yes, enum recover_result *out,
                        struct buffer *text, struct buffer *error);
 
-/* Like a confirmed recover_alone, for a folder that was filled from a snapshot. A known lineage makes it a take-over. */
+/* Like a confirmed recover_alone, for a directory that was filled from a snapshot. A known lineage makes it a take-over. */
 enum err recover_restored(const struct config *config, const struct lineage *lineage,
                           struct buffer *error);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Builds a data folder from a snapshot. backup_read loads the rows, and recover_restored creates the new ensemble.
+ * Builds a data directory from a snapshot. backup_read loads the rows, and recover_restored creates the new ensemble.
  *
- * Invariant: the identity file is written after the store and the log, so a half-built folder is never mistaken for a
+ * Invariant: the identity file is written after the store and the log, so a half-built directory is never mistaken for a
  * replica.
  */
 #include "server/host/restore.h"
@@ -125,8 +125,8 @@ static enum err fill(const struct config *config, const char *path, struct resto
     }
     log_close(log);
     if (err != ERR_OK) {
-        (void)disk_remove_folder(data_path(config->data, "store").text);
-        (void)disk_remove_folder(data_path(config->data, "log").text);
+        (void)disk_remove_dir(data_path(config->data, "store").text);
+        (void)disk_remove_dir(data_path(config->data, "log").text);
     }
     return err;
 }

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Implements `quorumd --restore FILE`, which loads the tree of a snapshot (backup.h) into an empty data folder. The
+ * Implements `quorumd --restore FILE`, which loads the tree of a snapshot (backup.h) into an empty data directory. The
  * replica becomes the only member of a new ensemble. Works offline.
  */
 #pragma once
 
 #include "server/host/config.h"
 
-/* Builds a data folder from the snapshot at `path`, and describes the result in `text`. Fails with ERR_EXISTS if the
- * folder already holds a replica. If backup_read fails, the partial store and the log are removed, so the command can
+/* Builds a data directory from the snapshot at `path`, and describes the result in `text`. Fails with ERR_EXISTS if the
+ * directory already holds a replica. If backup_read fails, the partial store and the log are removed, so the command can
  * be repeated. On failure, `error` gets one sentence.
  *
  * `take_over` is NULL, or makes the clients of a lost ensemble follow. It is the lineage of that ensemble, or "" for the

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The status page at / and its script. Both are files of this folder, embedded unchanged in the program. The script
+ * The status page at / and its script. Both are files of this directory, embedded unchanged in the program. The script
  * fetches /status and /tree.
  */
 #include "server/http/answer.h"

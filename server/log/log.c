@@ -116,16 +116,16 @@ enum err log_segment_create(struct log *log)
 static struct log *log_new(const struct log_options *options)
 {
     struct log *log = malloc(sizeof(*log));
-    char *folder = strdup(options->folder);
+    char *dir = strdup(options->dir);
 
-    if (log == NULL || folder == NULL) {
+    if (log == NULL || dir == NULL) {
         free(log);
-        free(folder);
+        free(dir);
         return NULL;
     }
     *log = (struct log){
-        .disk = {.io = options->io, .folder = folder},
-        .folder = folder,
+        .disk = {.io = options->io, .dir = dir},
+        .dir = dir,
         .segment_bytes = options->segment_bytes != 0 ? options->segment_bytes : LOG_SEGMENT_BYTES,
         .group = {.max = LOG_GROUP_BYTES_MAX},
         .lock = PTHREAD_MUTEX_INITIALIZER,
@@ -152,7 +152,7 @@ void log_close(struct log *log)
     buffer_done(&log->group);
     CHECK(pthread_mutex_destroy(&log->lock) == 0);
     CHECK(pthread_mutex_destroy(&log->read_lock) == 0);
-    free(log->folder);
+    free(log->dir);
     free(log);
 }
 
@@ -167,7 +167,7 @@ static void describe(const struct log *log, enum err err, struct buffer *error)
         return;
     }
     log_failure_text(failure, text);
-    (void)buffer_printf(error, "%s: %s", log->folder, failure->call != NULL ? text : err_text(err));
+    (void)buffer_printf(error, "%s: %s", log->dir, failure->call != NULL ? text : err_text(err));
 }
 
 enum err log_open(const struct log_options *options, struct log **out, struct log_state *state,

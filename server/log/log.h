@@ -4,7 +4,7 @@
  * written in groups; a group has one checksum and needs one fdatasync. An entry that was reported as durable survives
  * kill -9, power loss and torn writes.
  *
- * The segments are named `%020u.log`, by their first index. The folder has three more files. `vote` holds the
+ * The segments are named `%020u.log`, by their first index. The directory has three more files. `vote` holds the
  * {term, vote} record in four 512-byte slots, each with a counter and a checksum. `end` is a second record of where the
  * log ends. `reserve` occupies space that is released when the disk is full.
  *
@@ -37,12 +37,12 @@ struct log_io {
     off_t (*size)(void *context, int fd);
     int (*rename)(void *context, const char *from, const char *to);
     int (*unlink)(void *context, const char *path);
-    int (*sync_folder)(void *context, const char *folder);
-    /* Calls each() for every plain file name in the folder, in no order. */
-    int (*list)(void *context, const char *folder, void (*each)(void *arg, const char *name),
+    int (*sync_dir)(void *context, const char *dir);
+    /* Calls each() for every plain file name in the directory, in no order. */
+    int (*list)(void *context, const char *dir, void (*each)(void *arg, const char *name),
                 void *arg);
-    /* Returns the total and the available bytes of the folder's file system. */
-    int (*space)(void *context, const char *folder, uint64_t *out_total, uint64_t *out_free);
+    /* Returns the total and the available bytes of the directory's file system. */
+    int (*space)(void *context, const char *dir, uint64_t *out_total, uint64_t *out_free);
 };
 
 /* The implementation with the system calls of Linux. */
@@ -58,7 +58,7 @@ struct log_salvage {
 };
 
 struct log_options {
-    const char *folder;      /* exists; owned by this process (the caller holds the lock) */
+    const char *dir;         /* exists; owned by this process (the caller holds the lock) */
     const struct log_io *io; /* outlives the log */
     size_t segment_bytes;    /* 0 means LOG_SEGMENT_BYTES */
     /* drop damaged entries and all later ones instead of failing with ERR_CORRUPT */
@@ -79,9 +79,9 @@ struct log_options {
 
 /* The result of recovery. */
 struct log_state {
-    uint64_t term; /* term and vote are 0 in a new folder */
+    uint64_t term; /* term and vote are 0 in a new directory */
     uint64_t vote;
-    /* Index of the first entry in the log. If the log is empty, index of the next entry (1 in a new folder). */
+    /* Index of the first entry in the log. If the log is empty, index of the next entry (1 in a new directory). */
     uint64_t first_index;
     uint64_t last_index;   /* first_index - 1 if the log is empty */
     uint64_t last_term;    /* equals before_term if the log is empty */

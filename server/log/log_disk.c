@@ -49,7 +49,7 @@ static enum err sync_failed(struct log_disk *disk, const char *call, const char 
 
 static bool make_path(const struct log_disk *disk, const char *name, char path[static PATH_MAX])
 {
-    int len = snprintf(path, PATH_MAX, "%s/%s", disk->folder, name);
+    int len = snprintf(path, PATH_MAX, "%s/%s", disk->dir, name);
 
     return len > 0 && len < PATH_MAX;
 }
@@ -167,9 +167,9 @@ enum err log_file_reserve(struct log_file *file, uint64_t len)
     return err;
 }
 
-static enum err sync_folder(struct log_disk *disk)
+static enum err sync_dir(struct log_disk *disk)
 {
-    long result = TEMP_FAILURE_RETRY(disk->io->sync_folder(disk->io->context, disk->folder));
+    long result = TEMP_FAILURE_RETRY(disk->io->sync_dir(disk->io->context, disk->dir));
 
     return result == 0 ? ERR_OK : sync_failed(disk, "fsync", ".");
 }
@@ -191,7 +191,7 @@ enum err log_file_publish(struct log_file *file, const char *name)
         return failed(disk, "rename", name, 0, errno);
     }
     (void)snprintf(file->name.text, sizeof(file->name.text), "%s", name);
-    return sync_folder(disk);
+    return sync_dir(disk);
 }
 
 enum err log_disk_unlink(struct log_disk *disk, const char *name)
@@ -204,13 +204,13 @@ enum err log_disk_unlink(struct log_disk *disk, const char *name)
     if (TEMP_FAILURE_RETRY(disk->io->unlink(disk->io->context, path)) != 0 && errno != ENOENT) {
         return failed(disk, "unlink", name, 0, errno);
     }
-    return sync_folder(disk);
+    return sync_dir(disk);
 }
 
 enum err log_disk_list(struct log_disk *disk, void (*each)(void *arg, const char *name), void *arg)
 {
-    /* Retrying after EINTR is safe. Only the opening of the folder can be interrupted, so no name is listed twice. */
-    long result = TEMP_FAILURE_RETRY(disk->io->list(disk->io->context, disk->folder, each, arg));
+    /* Retrying after EINTR is safe. Only the opening of the directory can be interrupted, so no name is listed twice. */
+    long result = TEMP_FAILURE_RETRY(disk->io->list(disk->io->context, disk->dir, each, arg));
 
     return result == 0 ? ERR_OK : failed(disk, "readdir", ".", 0, errno);
 }
@@ -218,7 +218,7 @@ enum err log_disk_list(struct log_disk *disk, void (*each)(void *arg, const char
 enum err log_disk_space(struct log_disk *disk, uint64_t *out_total, uint64_t *out_free)
 {
     long result =
-        TEMP_FAILURE_RETRY(disk->io->space(disk->io->context, disk->folder, out_total, out_free));
+        TEMP_FAILURE_RETRY(disk->io->space(disk->io->context, disk->dir, out_total, out_free));
 
     return result == 0 ? ERR_OK : failed(disk, "statvfs", ".", 0, errno);
 }

@@ -83,7 +83,7 @@ struct log_entry_view {
     const uint8_t *data;
 };
 
-/* The name of a file in the log's folder. */
+/* The name of a file in the log's directory. */
 struct log_name {
     char text[32];
 };

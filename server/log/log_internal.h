@@ -22,7 +22,7 @@ struct log_failure {
 
 struct log_disk {
     const struct log_io *io;
-    const char *folder;
+    const char *dir;
     struct log_failure failure;
 };
 
@@ -34,7 +34,7 @@ struct log_file {
 
 /* Each function retries interrupted and short calls. On an error it fills disk->failure and returns ERR_IO,
  * ERR_NO_SPACE or ERR_MEMORY. A failed sync always returns ERR_IO, because a retry would not bring the data back.
- * `name` is the file name within the folder. */
+ * `name` is the file name within the directory. */
 enum err log_file_open(struct log_disk *disk, const char *name, int flags, struct log_file *out);
 void log_file_close(struct log_file *file); /* accepts a closed file */
 enum err log_file_size(struct log_file *file, uint64_t *out_size);
@@ -95,7 +95,7 @@ bool log_vote_is_damaged(struct log_disk *disk);
  * Only the writing thread changes fields other than `window`; `lock` makes the changes visible to readers. */
 struct log {
     struct log_disk disk;
-    char *folder;
+    char *dir;
     uint64_t segment_bytes;
     uint64_t reserve_bytes;
     bool failed; /* a write failed: nothing more is written */

@@ -342,7 +342,7 @@ static enum err verify_extent(struct log *log, struct log_window *window, struct
 
 bool log_is_damaged(struct log *log, const struct log_io *io, uint64_t last_index)
 {
-    struct log_window window = {.disk = {.io = io, .folder = log->folder}};
+    struct log_window window = {.disk = {.io = io, .dir = log->dir}};
     struct walk walk = {.index = first_index(log), .only_verifies = true};
     enum err err = ERR_OK;
 

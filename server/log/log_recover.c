@@ -53,8 +53,7 @@ static enum err corrupt(struct recovery *recovery, uint64_t offset, const char *
             "; move the data directory away and start again, and the other replicas "
             "rebuild this one; if there is no other replica, restore a copy of the "
             "directory, or accept the loss with --recover-alone",
-            log->folder, log->window.file.name.text, what, offset, found, expected,
-            log->last.index);
+            log->dir, log->window.file.name.text, what, offset, found, expected, log->last.index);
     }
     return ERR_CORRUPT;
 }
@@ -422,7 +421,7 @@ static enum err renew_tail(struct recovery *recovery)
     return err;
 }
 
-/* ---- the folder ---- */
+/* ---- the directory ---- */
 
 struct listed {
     uint64_t first_index;

@@ -115,7 +115,7 @@ static _Noreturn void give_up(struct log_thread *thread, const struct log_save *
     log_error("log", "write_failed",
               "folder=\"%s\" doing=\"%s\" err=%s reason=\"%s\" term=%" PRIu64
               " truncate_index=%" PRIu64 " entries=%zu action=exit",
-              thread->log->folder, doing, err_name(err), text, save->term, save->truncate_index,
+              thread->log->dir, doing, err_name(err), text, save->term, save->truncate_index,
               save->entry_count);
     _exit(1);
 }
@@ -198,8 +198,7 @@ static void report_low_space(struct log_thread *thread, bool low)
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     if (has_changed) {
         logging_write(low ? LOG_LEVEL_WARN : LOG_LEVEL_INFO, "log",
-                      low ? "space_is_low" : "space_is_enough", "folder=\"%s\"",
-                      thread->log->folder);
+                      low ? "space_is_low" : "space_is_enough", "folder=\"%s\"", thread->log->dir);
         thread->wake(thread->arg);
     }
 }

@@ -165,7 +165,7 @@ enum err admin_save(struct read *read)
     Wire__Save wanted = *read->request->save;
 
     /* A backup has all data, whatever the modes and the limits of a key. So it goes only to callers that could read the
-     * data folder too. The others get the name of a file there. */
+     * data directory too. The others get the name of a file there. */
     wanted.streams = wanted.streams && is_local;
     wanted.reads = wanted.reads && is_local;
     enum err err = env->save != NULL ? env->save(env->context, &wanted, &state) : ERR_UNSUPPORTED;

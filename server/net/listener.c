@@ -255,8 +255,8 @@ static int check_path(const struct sockaddr_un *address, long *out_pid)
     return S_ISSOCK(attr.st_mode) ? is_taken(address, out_pid) : EEXIST;
 }
 
-/* Truncates a path to its folder. Returns false if that folder is the working directory or the root. */
-static bool to_folder(char *path)
+/* Truncates a path to its directory. Returns false if that directory is the working directory or the root. */
+static bool to_dir(char *path)
 {
     char *slash = strrchr(path, '/');
 
@@ -271,10 +271,10 @@ static bool to_folder(char *path)
 static int bind_unix(const struct sockaddr_un *address)
 {
     long pid = 0;
-    struct sockaddr_un folder = *address;
+    struct sockaddr_un dir = *address;
 
-    if (to_folder(folder.sun_path)) {
-        (void)mkdir(folder.sun_path, 0755); /* bind reports any problem */
+    if (to_dir(dir.sun_path)) {
+        (void)mkdir(dir.sun_path, 0755); /* bind reports any problem */
     }
     errno = check_path(address, &pid);
     if (errno != 0) {
@@ -292,27 +292,25 @@ static int bind_unix(const struct sockaddr_un *address)
     return fd;
 }
 
-/* Returns 0 if a file could be created in the folder of `path`, or else an errno value. If that folder is missing, its
+/* Returns 0 if a file could be created in the directory of `path`, or else an errno value. If that directory is missing, its
  * parent is checked instead. */
-static int try_folder_of(const char *path)
+static int try_dir_of(const char *path)
 {
-    char folder[sizeof(((struct sockaddr_un *)0)->sun_path)];
+    char dir[sizeof(((struct sockaddr_un *)0)->sun_path)];
     const char *top = path[0] == '/' ? "/" : ".";
 
-    (void)snprintf(folder, sizeof(folder), "%s", path);
-    bool has_folder = to_folder(folder);
-    if (faccessat(AT_FDCWD, has_folder ? folder : top, W_OK | X_OK, AT_EACCESS) == 0) {
+    (void)snprintf(dir, sizeof(dir), "%s", path);
+    bool has_dir = to_dir(dir);
+    if (faccessat(AT_FDCWD, has_dir ? dir : top, W_OK | X_OK, AT_EACCESS) == 0) {
         return 0;
     }
-    if (errno != ENOENT || !has_folder) {
+    if (errno != ENOENT || !has_dir) {
         return errno;
     }
-    if (lstat(folder, &(struct stat){0}) == 0) {
+    if (lstat(dir, &(struct stat){0}) == 0) {
         return ENOENT; /* a link to nothing, which mkdir does not replace */
     }
-    return faccessat(AT_FDCWD, to_folder(folder) ? folder : top, W_OK | X_OK, AT_EACCESS) == 0
-               ? 0
-               : errno;
+    return faccessat(AT_FDCWD, to_dir(dir) ? dir : top, W_OK | X_OK, AT_EACCESS) == 0 ? 0 : errno;
 }
 
 enum err listener_try_unix(const char *path, long *out_pid, struct buffer *error)
@@ -322,7 +320,7 @@ enum err listener_try_unix(const char *path, long *out_pid, struct buffer *error
     *out_pid = 0;
     (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
     int code = check_path(&address, out_pid);
-    code = code == 0 ? try_folder_of(path) : code;
+    code = code == 0 ? try_dir_of(path) : code;
     return code == 0 ? ERR_OK : failed(error, path, code);
 }
 

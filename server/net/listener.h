@@ -19,7 +19,7 @@ enum err listener_open_tcp(uv_loop_t *loop, const char *host, uint16_t port, str
                            struct buffer *error);
 
 /* Like listener_open_tcp, but for a unix socket. The socket is open to all local users (mode 0666). A stale socket file
- * is replaced. A missing folder for the socket is created if its parent exists. Fails with ERR_BUSY if the socket is in
+ * is replaced. A missing directory for the socket is created if its parent exists. Fails with ERR_BUSY if the socket is in
  * use, and with ERR_CONFIG if the path is too long. */
 enum err listener_open_unix(uv_loop_t *loop, const char *path, struct listener **out,
                             struct buffer *error);

@@ -106,11 +106,11 @@ static void start_work(struct snapshot_receiver *receiver, uv_work_cb work, uv_a
 static void remove_files(uv_work_t *work)
 {
     const struct snapshot_receiver *receiver = work->data;
-    char folder[PATH_BYTES];
+    char dir[PATH_BYTES];
 
-    (void)snprintf(folder, sizeof(folder), "%.600s/incoming", receiver->data);
+    (void)snprintf(dir, sizeof(dir), "%.600s/incoming", receiver->data);
     (void)snapshot_receive_begin(receiver->data);
-    (void)rmdir(folder);
+    (void)rmdir(dir);
 }
 
 static void on_removed(uv_work_t *work, int status)
@@ -144,10 +144,10 @@ static void give_up(struct snapshot_receiver *receiver, const char *why, enum er
 static void sync_all(uv_work_t *work)
 {
     struct snapshot_receiver *receiver = work->data;
-    char folder[PATH_BYTES];
+    char dir[PATH_BYTES];
 
-    (void)snprintf(folder, sizeof(folder), "%.600s/incoming", receiver->data);
-    receiver->work_err = receiver->env.verify(folder, receiver->snapshot.index);
+    (void)snprintf(dir, sizeof(dir), "%.600s/incoming", receiver->data);
+    receiver->work_err = receiver->env.verify(dir, receiver->snapshot.index);
     if (receiver->work_err == ERR_OK) {
         receiver->work_err = snapshot_receive_end(receiver->data, &receiver->snapshot);
     }

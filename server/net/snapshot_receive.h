@@ -23,8 +23,8 @@ struct snapshot_receiver_env {
     void *context;
     /* True if the disk has room for an offered snapshot. Otherwise the offer is declined. */
     bool (*fits)(void *context, uint64_t index, uint64_t term, uint64_t bytes);
-    /* Reads all of the received store in `folder`, on another thread. Fails with ERR_CORRUPT if it is damaged. */
-    enum err (*verify)(const char *folder, uint64_t index);
+    /* Reads all of the received store in `dir`, on another thread. Fails with ERR_CORRUPT if it is damaged. */
+    enum err (*verify)(const char *dir, uint64_t index);
     /* Called once, when a snapshot is ready to install. */
     void (*complete)(void *context);
 };

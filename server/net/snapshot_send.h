@@ -20,16 +20,15 @@ struct snapshot_sender;
 /* The callbacks that the sender needs from its owner. */
 struct snapshot_sender_env {
     void *context;
-    /* Starts a checkpoint of the store in `folder`, as of the applied entry *out_index of term *out_term. The owner
+    /* Starts a checkpoint of the store in `dir`, as of the applied entry *out_index of term *out_term. The owner
      * calls snapshot_sender_checkpointed when it is done. */
-    enum err (*checkpoint)(void *context, const char *folder, uint64_t *out_index,
-                           uint64_t *out_term);
+    enum err (*checkpoint)(void *context, const char *dir, uint64_t *out_index, uint64_t *out_term);
     /* Called when a receiver has installed the snapshot at `index`. `index` is 0 if the receiver has given up. */
     void (*ended)(void *context, uint64_t replica, uint64_t index);
     uint64_t (*random)(void *context);
 };
 
-/* `data` is the data folder. `bytes_per_s` is the rate limit for each connection of a receiver. Returns NULL if out of
+/* `data` is the data directory. `bytes_per_s` is the rate limit for each connection of a receiver. Returns NULL if out of
  * memory. */
 struct snapshot_sender *snapshot_sender_new(uv_loop_t *loop, struct peer_conns *peers,
                                             const char *data, uint64_t bytes_per_s,

@@ -57,7 +57,7 @@ void raft_entry_unref(struct raft_entry *entry);
 
 struct raft_member {
     uint64_t id;          /* starts at 1; never reused for another replica */
-    uint64_t incarnation; /* random id of the data folder; may be 0 (unknown) for a learner */
+    uint64_t incarnation; /* random id of the data directory; may be 0 (unknown) for a learner */
     bool voter;           /* false for a learner and for a leaving member */
     bool was_voter;       /* was a voter before the current joint configuration */
     bool leaving;         /* is removed when the current joint configuration ends */
@@ -212,9 +212,10 @@ struct raft_effects {
 
 struct raft_config {
     uint64_t id;
-    uint64_t incarnation;  /* of this data folder; a member with another one is not this replica */
-    uint64_t seed;         /* for timeouts and request numbers; differs at each start */
-    uint32_t heartbeat_ms; /* 50 */
+    uint64_t
+        incarnation; /* of this data directory; a member with another one is not this replica */
+    uint64_t seed;   /* for timeouts and request numbers; differs at each start */
+    uint32_t heartbeat_ms;    /* 50 */
     uint32_t election_min_ms; /* 300 */
     uint32_t election_max_ms; /* 600 */
     size_t tail_bytes_max;    /* of unapplied entries in memory; 0: RAFT_TAIL_BYTES_MAX */

@@ -39,7 +39,7 @@ void raft_progress_update(struct raft *raft)
 
     memcpy(old, raft->peer, sizeof(old));
     if (self != NULL && self->incarnation != raft->config.incarnation) {
-        self = NULL; /* The data folder was wiped, so this replica is no longer that member. */
+        self = NULL; /* The data directory was wiped, so this replica is no longer that member. */
     }
     raft->is_joint = raft_members_is_joint(&raft->members);
     raft->self_is_member = self != NULL;

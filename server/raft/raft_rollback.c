@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Detects rolled-back disks. An older copy of a data folder looks intact, so only other replicas can notice it
+ * Detects rolled-back disks. An older copy of a data directory looks intact, so only other replicas can notice it
  * (docs/internals/consensus.md, "Damaged and old disks"). Each replica remembers the last entry that each peer has
  * stored, and names that entry in its heartbeats and pre-votes. If the peer's log ends earlier, the peer learns of its
  * loss.
@@ -43,7 +43,7 @@ void raft_loss_on_message(struct raft *raft, const struct raft_message *message)
     bool is_prevote = message->type == RAFT_MSG_PREVOTE;
     uint64_t term = is_prevote ? message->term - 1 : message->term; /* the sender's current term */
 
-    /* Ignore the hint unless this incarnation is a member. After the data folder was wiped, the hint describes what an
+    /* Ignore the hint unless this incarnation is a member. After the data directory was wiped, the hint describes what an
      * earlier incarnation acknowledged. This incarnation never had those entries, so it has lost nothing. */
     if ((!is_prevote && message->type != RAFT_MSG_HEARTBEAT) || !raft->self_is_member ||
         term < raft->term || message->hint_term > term ||

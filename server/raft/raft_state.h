@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state of the core. Only for the files of this folder; outsiders include raft.h.
+ * The state of the core. Only for the files of this directory; outsiders include raft.h.
  */
 #pragma once
 

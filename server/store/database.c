@@ -282,6 +282,6 @@ void database_close(struct database *database)
     rocksdb_readoptions_destroy(database->persisted_options);
     rocksdb_writeoptions_destroy(database->write_options);
     rocksdb_options_destroy(database->options);
-    free(database->folder);
+    free(database->dir);
     free(database);
 }

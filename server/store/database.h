@@ -21,7 +21,7 @@
 struct database;
 struct database_cursor;
 
-/* Opens or creates the database in options->folder. Fails like store_open, and then appends a sentence to `error`. */
+/* Opens or creates the database in options->dir. Fails like store_open, and then appends a sentence to `error`. */
 enum err database_open(const struct store_options *options, struct database **out,
                        struct buffer *error);
 
@@ -71,10 +71,10 @@ bool database_is_stalled(const struct database *database);
  * mean the same as for database_write. Call from the thread that writes. */
 enum err database_flush(struct database *database, bool wait);
 
-/* Creates `folder` and puts a database with all writes so far into it. Syncs the folder and its parent. After
- * ERR_NO_SPACE, ERR_IO or ERR_NAME_TOO_LONG the folder does not exist. After ERR_EXISTS the existing folder is
+/* Creates `dir` and puts a database with all writes so far into it. Syncs the directory and its parent. After
+ * ERR_NO_SPACE, ERR_IO or ERR_NAME_TOO_LONG the directory does not exist. After ERR_EXISTS the existing directory is
  * untouched. Any thread can call this function, as long as no other thread writes. */
-enum err database_checkpoint(struct database *database, const char *folder);
+enum err database_checkpoint(struct database *database, const char *dir);
 
 enum database_size {
     DATABASE_MEMTABLES,

@@ -39,11 +39,11 @@ struct blob_file {
     uint64_t bytes;
 };
 
-static int add_blob_file(void *arg, int folder_fd, const char *name)
+static int add_blob_file(void *arg, int dir_fd, const char *name)
 {
     struct stat attr;
 
-    if (!database_file_is(name, ".blob") || fstatat(folder_fd, name, &attr, 0) != 0) {
+    if (!database_file_is(name, ".blob") || fstatat(dir_fd, name, &attr, 0) != 0) {
         return 0;
     }
     const struct blob_file file = {strtoull(name, NULL, 10), (uint64_t)attr.st_size};
@@ -60,13 +60,13 @@ static int compare_numbers(const void *a, const void *b)
 
 /* Chooses the oldest blob files: one, and more while their size is within bytes_max. Returns their size. Sets
  * *out_fraction to their share of the number of files. */
-static uint64_t choose_files(const char *folder, uint64_t bytes_max, double *out_fraction)
+static uint64_t choose_files(const char *dir, uint64_t bytes_max, double *out_fraction)
 {
     struct buffer list = {0};
     uint64_t bytes = 0;
     size_t taken = 0;
 
-    if (disk_for_each(folder, add_blob_file, &list) == 0 && list.len != 0) {
+    if (disk_for_each(dir, add_blob_file, &list) == 0 && list.len != 0) {
         struct blob_file *files = (void *)list.data;
         size_t count = list.len / sizeof(*files);
         qsort(files, count, sizeof(*files), compare_numbers);
@@ -101,7 +101,7 @@ uint64_t database_compact(struct database *database, uint64_t blob_bytes)
 {
     rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
     double fraction = 0;
-    uint64_t bytes = blob_bytes != 0 ? choose_files(database->folder, blob_bytes, &fraction) : 0;
+    uint64_t bytes = blob_bytes != 0 ? choose_files(database->dir, blob_bytes, &fraction) : 0;
 
     rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
     if (bytes != 0) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Remembers that the store is damaged. The file `damaged` in the store's folder keeps that across restarts, and a snapshot
+ * Remembers that the store is damaged. The file `damaged` in the store's directory keeps that across restarts, and a snapshot
  * replaces it together with the store.
  */
 #include <errno.h>
@@ -22,7 +22,7 @@ static struct mark mark_of(const struct database *database)
 {
     struct mark mark;
 
-    (void)snprintf(mark.path, sizeof mark.path, "%s/damaged", database->folder);
+    (void)snprintf(mark.path, sizeof mark.path, "%s/damaged", database->dir);
     return mark;
 }
 
@@ -49,12 +49,12 @@ void database_note_damage(struct database *database, const char *text)
     if (atomic_exchange(&database->is_damaged, true)) {
         return;
     }
-    log_error("store", "damaged", "folder=\"%s\" error=\"%s\"", database->folder, text);
+    log_error("store", "damaged", "folder=\"%s\" error=\"%s\"", database->dir, text);
     if (database->is_read_only) {
         return;
     }
     int fd = open(mark_of(database).path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    if (fd < 0 || close(fd) != 0 || disk_sync(database->folder) != 0) {
+    if (fd < 0 || close(fd) != 0 || disk_sync(database->dir) != 0) {
         log_warn("store", "damage_not_noted", "error=\"%s\"", strerror(errno));
     }
 }

@@ -10,7 +10,7 @@
 #include "server/store/database.h"
 
 struct database {
-    char *folder;                             /* owned */
+    char *dir;                                /* owned */
     rocksdb_options_t *options;               /* owned */
     rocksdb_t *db;                            /* owned */
     rocksdb_readoptions_t *read_options;      /* owned; for reads of single rows */

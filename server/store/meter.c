@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Measures the file system and the folders of the store and the log.
+ * Measures the file system and the directories of the store and the log.
  *
  * Invariant: `lock` guards the fields below it, and is never held during I/O.
  */
@@ -28,8 +28,8 @@
 
 struct meter {
     struct database *database; /* not owned */
-    char *store_folder;
-    char *log_folder; /* NULL: none */
+    char *store_dir;
+    char *log_dir; /* NULL: none */
 
     pthread_mutex_t lock;
     struct disk_use use;
@@ -38,31 +38,31 @@ struct meter {
 };
 
 /* Counts the length of a file, or its blocks if they are preallocated. A reserve is space that the tree cannot have. */
-static int add_file(void *arg, int folder_fd, const char *name)
+static int add_file(void *arg, int dir_fd, const char *name)
 {
     uint64_t *bytes = arg;
     struct stat file;
 
-    if (strcmp(name, "reserve") != 0 && fstatat(folder_fd, name, &file, 0) == 0) {
+    if (strcmp(name, "reserve") != 0 && fstatat(dir_fd, name, &file, 0) == 0) {
         *bytes += (uint64_t)MAX(file.st_size, file.st_blocks * S_BLKSIZE);
     }
     return 0;
 }
 
-static uint64_t folder_bytes(const char *folder)
+static uint64_t dir_bytes(const char *dir)
 {
     uint64_t bytes = 0;
 
-    if (folder != NULL) {
-        (void)disk_for_each(folder, add_file, &bytes);
+    if (dir != NULL) {
+        (void)disk_for_each(dir, add_file, &bytes);
     }
     return bytes;
 }
 
 /* True if a disk quota forbids a file of this size. statvfs does not show the quotas of users and groups. */
-static bool exceeds_quota(const char *folder, uint64_t bytes)
+static bool exceeds_quota(const char *dir, uint64_t bytes)
 {
-    int fd = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    int fd = open(dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     int result = fd >= 0 ? fallocate(fd, 0, 0, (off_t)bytes) : -1;
 
     return disk_close(fd, result) != 0 && errno == EDQUOT;
@@ -84,13 +84,13 @@ void meter_renew(struct meter *meter, bool is_thorough)
     uint64_t tables = database_bytes(meter->database, DATABASE_TABLES);
     uint64_t blobs = database_bytes(meter->database, DATABASE_BLOBS);
     bool is_writing = database_is_working(meter->database);
-    uint64_t store = scans ? folder_bytes(meter->store_folder) : 0;
-    uint64_t log = scans ? folder_bytes(meter->log_folder) : 0;
-    if (statvfs(meter->store_folder, &disk) != 0) {
+    uint64_t store = scans ? dir_bytes(meter->store_dir) : 0;
+    uint64_t log = scans ? dir_bytes(meter->log_dir) : 0;
+    if (statvfs(meter->store_dir, &disk) != 0) {
         return; /* the old measurement is better than none */
     }
     uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-    if (needed != 0 && free_bytes >= needed && exceeds_quota(meter->store_folder, needed)) {
+    if (needed != 0 && free_bytes >= needed && exceeds_quota(meter->store_dir, needed)) {
         free_bytes = 0;
     }
 
@@ -136,11 +136,11 @@ struct meter *meter_new(const struct store_options *options, struct database *da
     }
     *meter = (struct meter){
         .database = database,
-        .store_folder = strdup(options->folder),
-        .log_folder = options->log_folder != NULL ? strdup(options->log_folder) : NULL,
+        .store_dir = strdup(options->dir),
+        .log_dir = options->log_dir != NULL ? strdup(options->log_dir) : NULL,
         .lock = PTHREAD_MUTEX_INITIALIZER,
     };
-    if (meter->store_folder == NULL || (options->log_folder != NULL && meter->log_folder == NULL)) {
+    if (meter->store_dir == NULL || (options->log_dir != NULL && meter->log_dir == NULL)) {
         meter_free(meter);
         return NULL;
     }
@@ -152,8 +152,8 @@ void meter_free(struct meter *meter)
 {
     if (meter != NULL) {
         (void)pthread_mutex_destroy(&meter->lock);
-        free(meter->store_folder);
-        free(meter->log_folder);
+        free(meter->store_dir);
+        free(meter->log_dir);
         free(meter);
     }
 }

@@ -14,7 +14,7 @@ struct meter;
 struct meter *meter_new(const struct store_options *options, struct database *database);
 void meter_free(struct meter *meter);
 
-/* Measures again. Unless `is_thorough`, the folders are scanned only if their last scan is old. */
+/* Measures again. Unless `is_thorough`, the directories are scanned only if their last scan is old. */
 void meter_renew(struct meter *meter, bool is_thorough);
 
 /* Records that the store has met a full disk, while a map of `waiting_bytes` was not yet in RocksDB. */

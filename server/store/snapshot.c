@@ -20,13 +20,13 @@ struct path {
     char text[700];
 };
 
-static struct path path_of(const char *folder, const char *name)
+static struct path path_of(const char *dir, const char *name)
 {
     struct path path;
 
-    /* The buffer is large enough for any folder name that the configuration allows. A longer name is truncated to a
+    /* The buffer is large enough for any directory name that the configuration allows. A longer name is truncated to a
      * path that does not exist. */
-    (void)snprintf(path.text, sizeof(path.text), "%.600s/%.90s", folder, name);
+    (void)snprintf(path.text, sizeof(path.text), "%.600s/%.90s", dir, name);
     return path;
 }
 
@@ -65,12 +65,12 @@ bool snapshot_name_is_good(const char *name, size_t len)
 }
 
 /* Appends a struct snapshot_file to the buffer at `arg`. The return value is an enum err. */
-static int add_file(void *arg, int folder_fd, const char *name)
+static int add_file(void *arg, int dir_fd, const char *name)
 {
     struct buffer *files = arg;
     struct stat attr = {0};
 
-    if (fstatat(folder_fd, name, &attr, AT_SYMLINK_NOFOLLOW) != 0) {
+    if (fstatat(dir_fd, name, &attr, AT_SYMLINK_NOFOLLOW) != 0) {
         return (int)err_from_errno(errno);
     }
     if (!S_ISREG(attr.st_mode) || !snapshot_name_is_good(name, strlen(name))) {
@@ -84,10 +84,10 @@ static int add_file(void *arg, int folder_fd, const char *name)
     return (int)buffer_append(files, &file, sizeof(file));
 }
 
-enum err snapshot_list(const char *folder, struct snapshot *out)
+enum err snapshot_list(const char *dir, struct snapshot *out)
 {
     struct buffer files = {0};
-    int result = disk_for_each(folder, add_file, &files);
+    int result = disk_for_each(dir, add_file, &files);
     enum err err = result < 0 ? err_from_errno(errno) : (enum err)result;
 
     if (err != ERR_OK) {
@@ -113,10 +113,10 @@ bool snapshot_is_awaited(const char *data)
            !exists(path_of(data, "incoming.complete").text);
 }
 
-static int remove_file(void *arg, int folder_fd, const char *name)
+static int remove_file(void *arg, int dir_fd, const char *name)
 {
     (void)arg;
-    return unlinkat(folder_fd, name, 0);
+    return unlinkat(dir_fd, name, 0);
 }
 
 /* Removes the files of a dropped store. Returns 0, or -1 with errno. */
@@ -155,15 +155,15 @@ enum err snapshot_receive_begin(const char *data)
 {
     struct path incoming = path_of(data, "incoming");
 
-    if (remove_mark(data) != 0 || disk_remove_folder(incoming.text) != 0) {
+    if (remove_mark(data) != 0 || disk_remove_dir(incoming.text) != 0) {
         return err_from_errno(errno);
     }
     return disk_err(mkdir(incoming.text, 0700));
 }
 
-static enum err check_and_sync(const char *folder, const struct snapshot_file *file)
+static enum err check_and_sync(const char *dir, const struct snapshot_file *file)
 {
-    struct path path = path_of(folder, file->name);
+    struct path path = path_of(dir, file->name);
     struct stat attr = {0};
 
     if (lstat(path.text, &attr) != 0) {
@@ -206,7 +206,7 @@ static int swap(const char *data)
         return 0; /* the swap was done before a crash */
     }
     if (exists(store.text) &&
-        (disk_remove_folder(old.text) != 0 || rename(store.text, old.text) != 0)) {
+        (disk_remove_dir(old.text) != 0 || rename(store.text, old.text) != 0)) {
         return -1;
     }
     return rename(incoming.text, store.text) == 0 ? disk_sync(data) : -1;
@@ -214,10 +214,10 @@ static int swap(const char *data)
 
 enum err snapshot_install(const char *data, bool *out_installing, struct buffer *error)
 {
-    enum err err = disk_err(disk_remove_folder(path_of(data, "checkpoint").text));
+    enum err err = disk_err(disk_remove_dir(path_of(data, "checkpoint").text));
 
     if (err == ERR_OK) {
-        err = disk_err(disk_remove_folder(path_of(data, "store.empty").text));
+        err = disk_err(disk_remove_dir(path_of(data, "store.empty").text));
     }
     if (err == ERR_OK) {
         err = disk_err(empty_dropped(data));
@@ -226,7 +226,7 @@ enum err snapshot_install(const char *data, bool *out_installing, struct buffer 
     if (*out_installing) {
         err = disk_err(swap(data));
     } else if (err == ERR_OK) {
-        err = disk_err(disk_remove_folder(path_of(data, "incoming").text));
+        err = disk_err(disk_remove_dir(path_of(data, "incoming").text));
     }
     if (err != ERR_OK) {
         (void)buffer_printf(error, "cannot install the snapshot in %s: %s", data, err_text(err));
@@ -236,7 +236,7 @@ enum err snapshot_install(const char *data, bool *out_installing, struct buffer 
 
 enum err snapshot_install_end(const char *data)
 {
-    if (disk_remove_folder(path_of(data, "store.old").text) != 0 || remove_dropped(data) != 0) {
+    if (disk_remove_dir(path_of(data, "store.old").text) != 0 || remove_dropped(data) != 0) {
         return err_from_errno(errno);
     }
     /* Remove incoming.complete last. As long as it exists, the next start repeats this step. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Snapshots as files in the data folder: listing a checkpoint, receiving a snapshot from another replica, and
+ * Snapshots as files in the data directory: listing a checkpoint, receiving a snapshot from another replica, and
  * replacing the store with it (docs/internals/consensus.md, "Snapshots").
  *
  *     DATA/checkpoint/         a checkpoint of this store that other replicas read; removed at start
@@ -50,7 +50,7 @@ uint64_t snapshot_bytes(const struct snapshot *snapshot);
 /* Lists the files of a checkpoint in *out, without changing its id, index and term. Fails with ERR_LIMIT if there are
  * too many files, with ERR_CORRUPT if one has a bad name or is not a regular file, or with an I/O error or
  * ERR_MEMORY. */
-enum err snapshot_list(const char *folder, struct snapshot *out);
+enum err snapshot_list(const char *dir, struct snapshot *out);
 
 /* True if a file name from another replica is acceptable: letters, digits, `-`, `_` and `.`, but no leading dot. */
 bool snapshot_name_is_good(const char *name, size_t len);

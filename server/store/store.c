@@ -70,7 +70,7 @@ struct store {
     void (*wake)(void *arg);
     void *wake_arg;
     enum checkpoint_state checkpoint;
-    char *checkpoint_folder; /* owned; NULL when there is none */
+    char *checkpoint_dir; /* owned; NULL when there is none */
     enum err checkpoint_err;
     bool reclaim_waits; /* the reclaim begins when the thread has written the frozen map */
     struct reclaim_request reclaim_request;
@@ -387,7 +387,7 @@ static void begin_checkpoint(struct store *store)
 {
     CHECK(store->overlay.frozen[1] == NULL);
     store->checkpoint = CHECKPOINT_RUNS;
-    give(store, /* flush */ false, store->checkpoint_folder);
+    give(store, /* flush */ false, store->checkpoint_dir);
 }
 
 /* Copies the rows of the oldest frozen map into the row cache. These rows are about to leave the overlay, and the cache
@@ -496,7 +496,7 @@ bool store_get_persisted(const struct store *store, const void *key, size_t key_
 
 /* ---- Checkpoints ---- */
 
-enum err store_checkpoint_start(struct store *store, const char *folder)
+enum err store_checkpoint_start(struct store *store, const char *dir)
 {
     if (meter_get(store->meter).is_blocked) {
         return ERR_NO_SPACE;
@@ -504,8 +504,8 @@ enum err store_checkpoint_start(struct store *store, const char *folder)
     if (store->checkpoint != CHECKPOINT_NONE) {
         return ERR_BUSY;
     }
-    store->checkpoint_folder = strdup(folder);
-    if (store->checkpoint_folder == NULL) {
+    store->checkpoint_dir = strdup(dir);
+    if (store->checkpoint_dir == NULL) {
         return ERR_MEMORY;
     }
     advance(store);
@@ -526,11 +526,11 @@ bool store_checkpoint_poll(struct store *store, enum err *out_err)
         (store->checkpoint != CHECKPOINT_ENDED && !meter_get(store->meter).is_blocked)) {
         return false;
     }
-    /* A blocked thread keeps its job, but never looks at the folder again. */
+    /* A blocked thread keeps its job, but never looks at the directory again. */
     *out_err = store->checkpoint == CHECKPOINT_ENDED ? store->checkpoint_err : ERR_NO_SPACE;
     store->checkpoint = CHECKPOINT_NONE;
-    free(store->checkpoint_folder);
-    store->checkpoint_folder = NULL;
+    free(store->checkpoint_dir);
+    store->checkpoint_dir = NULL;
     return true;
 }
 
@@ -571,7 +571,7 @@ static void store_free(struct store *store)
     overlay_done(&store->overlay);
     row_cache_done(&store->cache);
     buffer_done(&store->cached_row);
-    free(store->checkpoint_folder);
+    free(store->checkpoint_dir);
     free(store);
 }
 
@@ -599,7 +599,7 @@ static enum err start(struct store *store, const struct store_options *options,
         store->fetch = fetch_new(store->database, options->wake, options->wake_arg);
     }
     note_cold_row(store); /* assume that rows are cold, as they are after a reboot */
-    store->warm = options->read_only ? NULL : store_warm_begin(options->folder);
+    store->warm = options->read_only ? NULL : store_warm_begin(options->dir);
     return ERR_OK;
 }
 

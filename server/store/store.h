@@ -7,7 +7,7 @@
  * The store thread writes a frozen overlay as a whole. The tree keeps its applied index in a row of the same overlay, so
  * data and applied index are always consistent.
  *
- * Call all functions from the loop unless noted. This is the only folder that includes <rocksdb/c.h>.
+ * Call all functions from the loop unless noted. This is the only directory that includes <rocksdb/c.h>.
  */
 #pragma once
 
@@ -23,9 +23,9 @@
 struct store;
 
 struct store_options {
-    const char *folder;       /* made if missing */
-    const char *log_folder;   /* only measured, for store_disk_use; may be NULL */
-    bool read_only;           /* the folder must exist, and writes are discarded */
+    const char *dir;          /* made if missing */
+    const char *log_dir;      /* only measured, for store_disk_use; may be NULL */
+    bool read_only;           /* the directory must exist, and writes are discarded */
     bool is_direct;           /* tables and blobs are read with O_DIRECT */
     uint64_t replica_id;      /* replicas with different ids flush at different places of the log */
     size_t block_cache_bytes; /* 0: 16 MiB */
@@ -81,16 +81,16 @@ bool store_is_full(const struct store *store);
 bool store_get_persisted(const struct store *store, const void *key, size_t key_len,
                          struct buffer *out);
 
-/* Starts a checkpoint in `folder`. The checkpoint has all current rows, including the applied index. Call between two
- * log entries. The folder must not exist. Its parent must exist on the store's file system, because files are
+/* Starts a checkpoint in `dir`. The checkpoint has all current rows, including the applied index. Call between two
+ * log entries. The directory must not exist. Its parent must exist on the store's file system, because files are
  * hard-linked. The caller is allowed to apply log entries meanwhile. `wake` is called when the checkpoint ends. Fails
  * with ERR_BUSY if an earlier checkpoint is still running or has not been polled. Can also fail with ERR_NO_SPACE or
  * ERR_MEMORY. */
-enum err store_checkpoint_start(struct store *store, const char *folder);
+enum err store_checkpoint_start(struct store *store, const char *dir);
 
 /* Returns true once, when the checkpoint has ended, and stores the result in *out_err. Call between two entries. With
- * ERR_OK the folder is complete and synced, and store_open can open it. With ERR_EXISTS nothing was touched. With
- * ERR_NO_SPACE, ERR_IO or ERR_NAME_TOO_LONG the folder does not exist. */
+ * ERR_OK the directory is complete and synced, and store_open can open it. With ERR_EXISTS nothing was touched. With
+ * ERR_NO_SPACE, ERR_IO or ERR_NAME_TOO_LONG the directory does not exist. */
 bool store_checkpoint_poll(struct store *store, enum err *out_err);
 
 /* Returns the newest measurement of the disk. The store measures after each write, and at least once a second. */

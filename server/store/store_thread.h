@@ -21,7 +21,7 @@ struct store_job {
     const struct row_map *map;
     bool flush;       /* begin a flush; later maps go to the next memtable meanwhile */
     bool flush_waits; /* flush, and wait for the end of that */
-    /* If not NULL, flush everything and create a checkpoint in this folder. */
+    /* If not NULL, flush everything and create a checkpoint in this directory. */
     const char *checkpoint;
 };
 

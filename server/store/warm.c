@@ -29,7 +29,7 @@ struct store_warm {
     uint64_t left;         /* remaining number of bytes to read */
     const char *extension; /* selects the files of the current pass */
     uint8_t *bytes;
-    char folder[];
+    char dir[];
 };
 
 /* Sleeps for the duration of the last read, which began at begin_ns. So the log's syncs have the disk to themselves
@@ -45,11 +45,11 @@ static void pause_after(struct store_warm *warm, uint64_t begin_ns)
     }
 }
 
-static int read_file(void *arg, int folder_fd, const char *name)
+static int read_file(void *arg, int dir_fd, const char *name)
 {
     struct store_warm *warm = arg;
-    int fd = database_file_is(name, warm->extension) ? openat(folder_fd, name, O_RDONLY | O_CLOEXEC)
-                                                     : -1;
+    int fd =
+        database_file_is(name, warm->extension) ? openat(dir_fd, name, O_RDONLY | O_CLOEXEC) : -1;
 
     for (ssize_t len = 1; fd >= 0 && len > 0 && warm->left >= STEP_BYTES;) {
         uint64_t begin_ns = clock_monotonic_ns();
@@ -69,23 +69,23 @@ static void *run(void *arg)
     if (warm->bytes != NULL) {
         /* Table files first, then the blob files with the large values. */
         warm->extension = ".sst";
-        (void)disk_for_each(warm->folder, read_file, warm);
+        (void)disk_for_each(warm->dir, read_file, warm);
         warm->extension = ".blob";
-        (void)disk_for_each(warm->folder, read_file, warm);
+        (void)disk_for_each(warm->dir, read_file, warm);
     }
     free(warm->bytes);
     return NULL;
 }
 
-struct store_warm *store_warm_begin(const char *folder)
+struct store_warm *store_warm_begin(const char *dir)
 {
     long pages = sysconf(_SC_AVPHYS_PAGES);
-    struct store_warm *warm = calloc(1, sizeof(*warm) + strlen(folder) + 1);
+    struct store_warm *warm = calloc(1, sizeof(*warm) + strlen(dir) + 1);
 
     if (warm == NULL) {
         return NULL;
     }
-    memcpy(warm->folder, folder, strlen(folder) + 1);
+    memcpy(warm->dir, dir, strlen(dir) + 1);
     warm->left = pages > 0 ? (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE) / 2 : 0;
     CHECK_OP(sem_init(&warm->stop, /* between processes */ 0, 0), ==, 0);
     if (pthread_create(&warm->thread, NULL, run, warm) != 0) {

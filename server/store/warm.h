@@ -7,9 +7,9 @@
 
 struct store_warm;
 
-/* Starts reading the files in this folder. Reads at most half as many bytes as there is free memory. Returns NULL on
+/* Starts reading the files in this directory. Reads at most half as many bytes as there is free memory. Returns NULL on
  * failure; the store's first reads are then slower. */
-struct store_warm *store_warm_begin(const char *folder);
+struct store_warm *store_warm_begin(const char *dir);
 
 /* Stops the thread and frees `warm`, which may be NULL. */
 void store_warm_end(struct store_warm *warm);

@@ -290,9 +290,8 @@ static void word_envi(struct replica *replica, struct zk_text *out)
         "Environment:\nzookeeper.version=%s\nhost.name=%s\nos.name=%s\nos.arch=%s\nos.version=%s\n"
         "user.name=%s\nuser.home=%s\nuser.dir=%s\nos.memory.free=%" PRIu64
         "MB\nos.memory.max=%" PRIu64 "MB\nos.memory.total=%" PRIu64 "MB\n",
-        VERSION, host.name, host.system, host.machine, host.release, host.user, host.home,
-        host.folder, host.memory_free_bytes / MIB, host.memory_total_bytes / MIB,
-        host.memory_total_bytes / MIB);
+        VERSION, host.name, host.system, host.machine, host.release, host.user, host.home, host.dir,
+        host.memory_free_bytes / MIB, host.memory_total_bytes / MIB, host.memory_total_bytes / MIB);
 }
 
 static void word_dirs(struct replica *replica, struct zk_text *out)

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `bench_files FOLDER` measures file operations in a folder of any file system. It prints one line of key=value pairs,
+ * `bench_files DIR` measures file operations in a directory of any file system. It prints one line of key=value pairs,
  * in microseconds per operation. The operations are:
  *
  *   - cat (open, read to the end, close) and stat of a file that was read before
  *   - stat of a name that does not exist (enoent)
- *   - ls of a folder with 100 entries
+ *   - ls of a directory with 100 entries
  *   - creating, writing and closing a new file
  *   - rewriting an existing file
  *   - a cycle of create, write, close and unlink
@@ -60,14 +60,14 @@ static void cat(const char *path)
 
 static void list(const char *path)
 {
-    DIR *folder = opendir(path);
+    DIR *dir = opendir(path);
     size_t count = 0;
 
-    CHECK(folder != NULL);
-    while (readdir(folder) != NULL) {
+    CHECK(dir != NULL);
+    while (readdir(dir) != NULL) {
         count++;
     }
-    CHECK(closedir(folder) == 0);
+    CHECK(closedir(dir) == 0);
     CHECK_OP(count, ==, FILES + 2u);
 }
 
@@ -125,18 +125,18 @@ static double measure_cat_in_crowd(const char *path)
     return us;
 }
 
-static double measure_creates(const char *folder)
+static double measure_creates(const char *dir)
 {
     char path[4096];
     double begin = now_us();
 
     for (unsigned i = 0; i < WRITE_ROUNDS; i++) {
-        (void)snprintf(path, sizeof(path), "%s/new-%u", folder, i);
+        (void)snprintf(path, sizeof(path), "%s/new-%u", dir, i);
         write_file(path);
     }
     begin = (now_us() - begin) / WRITE_ROUNDS;
     for (unsigned i = 0; i < WRITE_ROUNDS; i++) {
-        (void)snprintf(path, sizeof(path), "%s/new-%u", folder, i);
+        (void)snprintf(path, sizeof(path), "%s/new-%u", dir, i);
         CHECK_OP(unlink(path), ==, 0);
     }
     return begin;
@@ -145,7 +145,7 @@ static double measure_creates(const char *folder)
 /* `age_s` is the age of the files when they are read. It matters because a mount may treat fresh files differently. */
 int main(int argc, char **argv)
 {
-    char folder[4000];
+    char dir[4000];
     char path[4096];
 
     if (argc < 2 || argc > 3) {
@@ -153,28 +153,28 @@ int main(int argc, char **argv)
         return 2;
     }
     memset(content, 'x', sizeof(content));
-    (void)snprintf(folder, sizeof(folder), "%s/bench-%ld", argv[1], (long)getpid());
-    CHECK_OP(mkdir(folder, 0755), ==, 0);
+    (void)snprintf(dir, sizeof(dir), "%s/bench-%ld", argv[1], (long)getpid());
+    CHECK_OP(mkdir(dir, 0755), ==, 0);
     for (unsigned i = 0; i < FILES; i++) {
-        (void)snprintf(path, sizeof(path), "%s/%u", folder, i);
+        (void)snprintf(path, sizeof(path), "%s/%u", dir, i);
         write_file(path);
     }
     (void)sleep(argc == 3 ? (unsigned)strtoul(argv[2], NULL, 10) : 0);
     (void)printf("cat_us=%.2f", measure(cat, path, READ_ROUNDS));
     (void)printf(" crowd_us=%.2f", measure_cat_in_crowd(path));
     (void)printf(" stat_us=%.2f", measure(stat_file, path, READ_ROUNDS));
-    (void)snprintf(path, sizeof(path), "%s/missing", folder);
+    (void)snprintf(path, sizeof(path), "%s/missing", dir);
     (void)printf(" enoent_us=%.2f", measure(stat_missing, path, READ_ROUNDS));
-    (void)snprintf(path, sizeof(path), "%s/0", folder);
-    (void)printf(" ls_us=%.2f", measure(list, folder, LIST_ROUNDS));
+    (void)snprintf(path, sizeof(path), "%s/0", dir);
+    (void)printf(" ls_us=%.2f", measure(list, dir, LIST_ROUNDS));
     (void)printf(" rewrite_us=%.2f", measure(write_file, path, WRITE_ROUNDS));
     for (unsigned i = 0; i < FILES; i++) {
-        (void)snprintf(path, sizeof(path), "%s/%u", folder, i);
+        (void)snprintf(path, sizeof(path), "%s/%u", dir, i);
         CHECK_OP(unlink(path), ==, 0);
     }
-    (void)printf(" create_us=%.2f", measure_creates(folder));
-    (void)snprintf(path, sizeof(path), "%s/cycle", folder);
+    (void)printf(" create_us=%.2f", measure_creates(dir));
+    (void)snprintf(path, sizeof(path), "%s/cycle", dir);
     (void)printf(" cycle_us=%.2f\n", measure(cycle, path, WRITE_ROUNDS));
-    CHECK_OP(rmdir(folder), ==, 0);
+    CHECK_OP(rmdir(dir), ==, 0);
     return 0;
 }

@@ -30,7 +30,7 @@ enum op {
     OP_REMOVE,
 };
 static const char *const op_names[] = {"set", "get", "create", "fill", "remove"};
-static const char *const folders[] = {"/bench", "/bench", "/create", "/fill", "/fill"};
+static const char *const dirs[] = {"/bench", "/bench", "/create", "/fill", "/fill"};
 
 /* One request in flight; the slot is the argument of its callback. */
 struct slot {
@@ -39,7 +39,7 @@ struct slot {
 };
 
 static struct {
-    const char *folder;
+    const char *dir;
     uint64_t sessions;
     uint64_t outstanding;
     uint64_t nodes;
@@ -135,8 +135,8 @@ static void send_request(struct slot *slot, Wire__Request *request)
 static ProtobufCBinaryData next_path(char *path, size_t size)
 {
     uint64_t node = bench.op <= OP_GET ? bench.next++ % bench.nodes : bench.next++;
-    int len = snprintf(path, size, "%s/%06" PRIu64 "/%06" PRIu64, bench.folder,
-                       node / DIRECTORY_NODES, node % DIRECTORY_NODES);
+    int len = snprintf(path, size, "%s/%06" PRIu64 "/%06" PRIu64, bench.dir, node / DIRECTORY_NODES,
+                       node % DIRECTORY_NODES);
 
     CHECK(len > 0 && (size_t)len < size);
     return wire_bytes(path, (size_t)len);
@@ -262,9 +262,9 @@ static void prepare(enum op op)
     uint64_t nodes = op > OP_GET && bench.ops > bench.nodes ? bench.ops : bench.nodes;
     char path[PATH_BYTES_MAX];
 
-    make_directory(bench.folder);
+    make_directory(bench.dir);
     for (uint64_t i = 0; i * DIRECTORY_NODES < nodes; i++) {
-        (void)snprintf(path, sizeof path, "%s/%06" PRIu64, bench.folder, i);
+        (void)snprintf(path, sizeof path, "%s/%06" PRIu64, bench.dir, i);
         make_directory(path);
     }
     if (op <= OP_GET) {
@@ -314,7 +314,7 @@ int main(int argc, char **argv)
 {
     char local[] = "127.0.0.1:2181";
     char *servers = local;
-    char *folder = NULL;
+    char *dir = NULL;
     char *key = NULL;
     bool spread = false;
     const struct load_option options[] = {
@@ -327,7 +327,7 @@ int main(int argc, char **argv)
         {"seconds", .number = &bench.seconds, 1, 86400},
         {"ops", .number = &bench.ops, 1, 1000000000},
         {"server", .text = &servers},
-        {"folder", .text = &folder},
+        {"folder", .text = &dir},
         {"key", .text = &key},
         {"spread", .flag = &spread},
         {0},
@@ -341,7 +341,7 @@ int main(int argc, char **argv)
         }
     }
     logging_set_level(LOG_LEVEL_WARN);
-    bench.folder = folder != NULL ? folder : folders[op];
+    bench.dir = dir != NULL ? dir : dirs[op];
     bench.slots = calloc(bench.sessions * bench.outstanding, sizeof *bench.slots);
     bench.data = malloc(bench.bytes + 1);
     CHECK(bench.slots != NULL && bench.data != NULL && uv_loop_init(&bench.loop) == 0);

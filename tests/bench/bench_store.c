@@ -3,7 +3,7 @@
  * Compares the store with a plain in-memory map, to show what the overlay, its freezing and RocksDB cost the event loop.
  * Prints `key=value` lines with operations per second. Each ratio is store / map.
  *
- *   bench_store [rows]      runs in a temporary folder; the default is 100000 rows
+ *   bench_store [rows]      runs in a temporary directory; the default is 100000 rows
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -18,12 +18,12 @@
 #include "tests/lib/load.h"
 #include "tests/lib/store_fixture.h"
 
-#define ROWS_DEFAULT     100000u
-#define ROWS_MAX         100000000u
-#define ROW_BYTES        200u /* a node with a short name and a small file */
-#define NAMES_PER_FOLDER 100u
-#define POLL_EVERY       64u /* entries in one iteration of the event loop */
-#define PUT_LOG_BYTES    300u
+#define ROWS_DEFAULT  100000u
+#define ROWS_MAX      100000000u
+#define ROW_BYTES     200u /* a node with a short name and a small file */
+#define NAMES_PER_DIR 100u
+#define POLL_EVERY    64u /* entries in one iteration of the event loop */
+#define PUT_LOG_BYTES 300u
 
 struct bench {
     struct store_fixture fixture;
@@ -37,15 +37,15 @@ static double now_s(void)
     return (double)clock_monotonic_ns() / 1e9;
 }
 
-/* Builds a key in the tree's format: 'N' be64(folder) name. Consecutive numbers are scattered over the key space, as in
+/* Builds a key in the tree's format: 'N' be64(directory) name. Consecutive numbers are scattered over the key space, as in
  * a real tree. */
 static size_t make_key(const struct bench *bench, uint64_t number, uint8_t key[32])
 {
     uint64_t spread = number * 2654435761u % bench->rows;
 
     key[0] = 'N';
-    put_be64(key + 1, spread / NAMES_PER_FOLDER);
-    return 9 + (size_t)snprintf((char *)key + 9, 23, "file-%" PRIu64, spread % NAMES_PER_FOLDER);
+    put_be64(key + 1, spread / NAMES_PER_DIR);
+    return 9 + (size_t)snprintf((char *)key + 9, 23, "file-%" PRIu64, spread % NAMES_PER_DIR);
 }
 
 static void report(const char *what, double store_s, double map_s, uint64_t count)
@@ -117,22 +117,22 @@ static bool count_row(void *arg, const uint8_t *key, size_t key_len, const uint8
     return true;
 }
 
-/* Scans each folder once. The reported rates count rows, not scans. */
+/* Scans each directory once. The reported rates count rows, not scans. */
 static void bench_scan(struct bench *bench)
 {
     struct kv *kv = &bench->fixture.kv;
-    uint64_t folders = (bench->rows + NAMES_PER_FOLDER - 1) / NAMES_PER_FOLDER;
+    uint64_t dirs = (bench->rows + NAMES_PER_DIR - 1) / NAMES_PER_DIR;
     uint64_t seen = 0;
     uint8_t prefix[9] = {'N'};
     double start = now_s();
 
     bench->seen = 0;
-    for (uint64_t i = 0; i < folders; i++) {
+    for (uint64_t i = 0; i < dirs; i++) {
         put_be64(prefix + 1, i);
         kv->scan(kv->context, prefix, sizeof(prefix), sizeof(prefix), count_row, bench);
     }
     double middle = now_s();
-    for (uint64_t i = 0; i < folders; i++) {
+    for (uint64_t i = 0; i < dirs; i++) {
         put_be64(prefix + 1, i);
         const struct omap_entry *entry = omap_seek(bench->map, prefix, sizeof(prefix));
         while (entry != NULL && memcmp(entry->key, prefix, sizeof(prefix)) == 0) {

@@ -56,7 +56,7 @@
 #define XID_PING    (-2)
 #define NO_NODE     (-101)
 #define NODE_EXISTS (-110)
-#define FOLDER      "/bench"
+#define DIR         "/bench"
 
 enum state {
     STATE_CLOSED,
@@ -92,7 +92,7 @@ static struct {
     clockid_t clocks[HOSTS_MAX]; /* CPU-time clocks of the processes given by --pids */
     size_t clock_count;
     uint64_t nodes;
-    uint64_t folders; /* number of directories for creates; 0 uses FOLDER itself */
+    uint64_t dirs; /* number of directories for creates; 0 uses DIR itself */
     uint64_t bytes;
     uint64_t opening_max; /* connections that are opened at once */
     uint64_t timeout_ms;
@@ -225,15 +225,15 @@ static void send_next(struct session *session)
     char path[64];
 
     if (strcmp(bench.what, "create") == 0) {
-        int len = bench.folders == 0 ? snprintf(path, sizeof(path), FOLDER)
-                                     : snprintf(path, sizeof(path), FOLDER "/d%" PRIu64,
-                                                bench.created % bench.folders);
+        int len = bench.dirs == 0
+                      ? snprintf(path, sizeof(path), DIR)
+                      : snprintf(path, sizeof(path), DIR "/d%" PRIu64, bench.created % bench.dirs);
         (void)snprintf(path + len, sizeof(path) - (size_t)len, "/c%d-%" PRIu64, bench.pid,
                        bench.created++);
         send_request(session, TYPE_CREATE, path, false);
         return;
     }
-    (void)snprintf(path, sizeof(path), FOLDER "/n%zu", node);
+    (void)snprintf(path, sizeof(path), DIR "/n%zu", node);
     send_request(session, strcmp(bench.what, "set") == 0 ? TYPE_SET : TYPE_GET, path, false);
 }
 
@@ -456,7 +456,7 @@ static size_t count_made(void)
 
     for (size_t end = bench.nodes; made < end;) {
         size_t node = made + (end - made) / 2;
-        (void)snprintf(path, sizeof(path), FOLDER "/n%zu", node);
+        (void)snprintf(path, sizeof(path), DIR "/n%zu", node);
         ask(TYPE_EXISTS, path);
         bench.errors -= bench.code == NO_NODE ? 1 : 0;
         made = bench.code == 0 ? node + 1 : made;
@@ -477,7 +477,7 @@ static void make_some(struct session *session, size_t from, size_t to)
         jute_put_int(&out, TYPE_CREATE);
         jute_put_bool(&out, false);
         jute_put_int(&out, -1);
-        (void)snprintf(path, sizeof(path), FOLDER "/n%zu", i);
+        (void)snprintf(path, sizeof(path), DIR "/n%zu", i);
         put_create(&out, path, bench.bytes);
     }
     jute_put_int(&out, -1);
@@ -493,10 +493,10 @@ static void make_nodes(void)
     struct session *session = &bench.sessions[0];
     size_t page = FILL_BYTES / (bench.bytes + 100) + 1;
 
-    ask(TYPE_CREATE, FOLDER);
-    for (size_t i = 0; i < bench.folders; i++) {
+    ask(TYPE_CREATE, DIR);
+    for (size_t i = 0; i < bench.dirs; i++) {
         char path[64];
-        (void)snprintf(path, sizeof(path), FOLDER "/d%zu", i);
+        (void)snprintf(path, sizeof(path), DIR "/d%zu", i);
         send_request(session, TYPE_CREATE, path, false);
     }
     flush(session);
@@ -567,7 +567,7 @@ static double list_ms(void)
 {
     uint64_t begun = clock_monotonic_ns();
 
-    ask(TYPE_CHILD, FOLDER);
+    ask(TYPE_CHILD, DIR);
     return load_ms_since(begun);
 }
 
@@ -579,7 +579,7 @@ static void run_list(void)
     double again_ms = list_ms();
     char path[64];
 
-    (void)snprintf(path, sizeof(path), FOLDER "/more-%d", bench.pid);
+    (void)snprintf(path, sizeof(path), DIR "/more-%d", bench.pid);
     ask(TYPE_CREATE, path);
     (void)printf("nodes=%zu first_ms=%.1f again_ms=%.1f changed_ms=%.1f\n", bench.nodes, first_ms,
                  again_ms, list_ms());
@@ -633,7 +633,7 @@ static void wait_for_nodes(void)
 {
     char path[64];
 
-    (void)snprintf(path, sizeof(path), FOLDER "/n%" PRIu64, bench.nodes - 1);
+    (void)snprintf(path, sizeof(path), DIR "/n%" PRIu64, bench.nodes - 1);
     for (size_t i = 0; i < bench.host_count && i < bench.session_count; i++) {
         struct session *session = &bench.sessions[i];
         do {
@@ -645,7 +645,7 @@ static void wait_for_nodes(void)
     }
 }
 
-/* Every session watches data and children of FOLDER, or the data of `nodes` nodes below it. */
+/* Every session watches data and children of DIR, or the data of `nodes` nodes below it. */
 static void run_watch(void)
 {
     uint64_t begun = clock_monotonic_ns();
@@ -654,7 +654,7 @@ static void run_watch(void)
 
     for (size_t i = 0; i < bench.session_count; i++) {
         for (size_t k = 0; k < nodes; k++) {
-            (void)snprintf(path, sizeof(path), nodes == 1 ? FOLDER : FOLDER "/n%zu", k);
+            (void)snprintf(path, sizeof(path), nodes == 1 ? DIR : DIR "/n%zu", k);
             send_request(&bench.sessions[i], TYPE_GET, path, true);
         }
         flush(&bench.sessions[i]);
@@ -665,7 +665,7 @@ static void run_watch(void)
     (void)getchar();
     begun = clock_monotonic_ns();
     for (size_t k = 0; k < nodes; k++) {
-        (void)snprintf(path, sizeof(path), nodes == 1 ? FOLDER : FOLDER "/n%zu", k);
+        (void)snprintf(path, sizeof(path), nodes == 1 ? DIR : DIR "/n%zu", k);
         send_request(&bench.sessions[0], TYPE_SET, path, false);
     }
     flush(&bench.sessions[0]);
@@ -720,7 +720,7 @@ static void take_options(int argc, char **argv)
         {"ms", .number = &ms, 1, 3600000},
         {"nodes", .number = &bench.nodes, 1, NODES_MAX},
         {"bytes", .number = &bench.bytes, 1, BYTES_MAX},
-        {"folders", .number = &bench.folders, 1, 10000},
+        {"folders", .number = &bench.dirs, 1, 10000},
         {"timeout-ms", .number = &bench.timeout_ms, 1, 600000},
         {"server", .text = &servers},
         {"pids", .text = &pid_list},

@@ -23,7 +23,7 @@ read -ra LOADS <<<"${LOADS:-set:1 set:64 set:256 create:64}"
 
 ADDRESSES=() SERVER_PIDS=() # by build
 
-# start NUMBER: starts an ensemble of the build with this number, in its own folder.
+# start NUMBER: starts an ensemble of the build with this number, in its own directory.
 start()
 {
     local T=$T/$1 PIDS=()

@@ -4,7 +4,7 @@
  * followers, each a process, replicate and sync every write, and answer once two of them have it. They speak just
  * enough of ZooKeeper's protocol for bench_zookeeper. There are no elections, no tree, no encryption and no checksums.
  *
- *     floor_write FOLDER PORT PORT PORT     the first port is the leader's; prints the pids, and serves until killed
+ *     floor_write DIR PORT PORT PORT     the first port is the leader's; prints the pids, and serves until killed
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -369,12 +369,12 @@ static void connect_to_leader(struct server *follower, struct server *leader)
     (void)close(listener);
 }
 
-static int open_log(const char *folder)
+static int open_log(const char *dir)
 {
-    int fd = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    int fd = open(dir, O_TMPFILE | O_RDWR | O_CLOEXEC, S_IRUSR | S_IWUSR);
 
     if (fd < 0) {
-        (void)fprintf(stderr, "floor_write: %s: %s\n", folder, strerror(errno));
+        (void)fprintf(stderr, "floor_write: %s: %s\n", dir, strerror(errno));
         exit(1);
     }
     for (off_t at = 0; at < FILE_BYTES; at += (off_t)sizeof(zeros)) {

@@ -7,7 +7,7 @@
 # draws the charts of docs/performance.md. Takes about six minutes on two processors. Part of `make bench`.
 #
 # ONLY="nodes replicas" selects series. NODES and REPLICAS select sizes. QUICK=1 uses small numbers for a trial run and
-# leaves docs/ unchanged. FOLDER names another folder for the results.
+# leaves docs/ unchanged. FOLDER names another directory for the results.
 set -eu
 
 cd "$(dirname "$0")/../.."

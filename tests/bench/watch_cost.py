@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# watch_cost.py SOCKET FILES DIRECTORIES FILE_BYTES: deploys such a folder below /config to one watch, and then one
+# watch_cost.py SOCKET FILES DIRECTORIES FILE_BYTES: deploys such a directory below /config to one watch, and then one
 # changed line. Prints the watch's round trips and downloaded bytes for that line. Counts as round_trips.py does.
 import os
 import pathlib

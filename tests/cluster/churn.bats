@@ -7,7 +7,7 @@
 
 load ../lib/cluster
 
-# Makes the same random changes in the mount and in a local folder.
+# Makes the same random changes in the mount and in a local directory.
 churn()
 {
     python3 -IS - "$RANDOM" "$T/a" "$T/model" <<'PYTHON'
@@ -22,7 +22,7 @@ for step in range(150):
 PYTHON
 }
 
-@test "files that come and go equal those of a local folder after flushes, kills and a full disk" {
+@test "files that come and go equal those of a local directory after flushes, kills and a full disk" {
     echo "SEED=${SEED:=$RANDOM}"
     RANDOM=$SEED
     write_configs 1

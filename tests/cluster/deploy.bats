@@ -18,7 +18,7 @@ kill_at_canary()
     rm "$T/web1.slow"
 }
 
-@test "a folder goes to the canary and then to all, and the log says who deployed it and why" {
+@test "a directory goes to the canary and then to all, and the log says who deployed it and why" {
     two_hosts
     prints $'web1 watches /config/app, as a canary\nweb2 watches /config/app\nconf *dry run*' deploy v2 -n --canary web1
     installed web1 v1
@@ -57,7 +57,7 @@ has the version of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     is_unpinned
 }
 
-@test "a second deploy says for whom it waits, and its refused folder reaches only the canary" {
+@test "a second deploy says for whom it waits, and its refused directory reaches only the canary" {
     two_hosts
     stall web1 v2 --canary web1 -m first
     first=$DEPLOY

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# What a deploy takes from its folder (docs/reference/copying.md, "What is left out"), and the key of a pipeline.
+# What a deploy takes from its directory (docs/reference/copying.md, "What is left out"), and the key of a pipeline.
 
 load ../lib/deploy
 
@@ -38,7 +38,7 @@ have_modes()
     have_modes key:666 script:777 dir:777
 }
 
-@test "from another folder, modes are copied, with a warning if one widens" {
+@test "from another directory, modes are copied, with a warning if one widens" {
     files key:600
     send
     files key:644 fresh:666
@@ -48,7 +48,7 @@ have_modes()
     have_modes key:644 fresh:666
 }
 
-@test "a folder without files needs --allow-empty" {
+@test "a directory without files needs --allow-empty" {
     rm "$T/new/conf"
     fails 1 '*remove all files*--allow-empty*' send
     mkdir "$T/new/dir"
@@ -59,7 +59,7 @@ have_modes()
     fails 1 '*(NO_NODE)' q get /config/app/conf
 }
 
-@test "a deploy warns of a dropped group that had rights, and of a link that leaves the folder" {
+@test "a deploy warns of a dropped group that had rights, and of a link that leaves the directory" {
     needs_root
     files passwords:640 private:600
     chgrp 33 "$T/new/"{passwords,private}

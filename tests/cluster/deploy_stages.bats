@@ -156,7 +156,7 @@ lose()
     gives '[.hosts[] | select(.standing == "refused")] | length == 22' deploy bad --tolerate 100% --json
 }
 
-@test "--at deploys an earlier state in stages, and is undone like a folder" {
+@test "--at deploys an earlier state in stages, and is undone like a directory" {
     fleet 2
     good=$(newest)
     run -3 deploy bad --canary web1 --json

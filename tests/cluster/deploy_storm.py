@@ -23,7 +23,7 @@ FOLDER, SEED, DEPLOYS = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
 CTL = ['quorumctl', '--timeout', '60', '--server', ','.join(f'unix:{FOLDER}/{i}/sock' for i in (1, 2, 3))]
 CANARY, HOSTS = 'web1', ('web1', 'web2', 'web3')
 OLD_HOST = 'web2'
-# Both files of a folder name it, so a mixture is an unknown state. All hosts append to one log, which orders the events.
+# Both files of a directory name it, so a mixture is an unknown state. All hosts append to one log, which orders the events.
 COMMAND = f'''cd "$QUORUMFS_DIR"; read -r a <a; read -r b <b; [ "$a" = "$b" ] || a=mixture
 echo "$QUORUMFS_HOST installs $a" >>{FOLDER}/events
 case $a in *bad-$QUORUMFS_HOST) exit 1 ;; esac

@@ -20,7 +20,7 @@ static void wake(void *arg)
 
 int main(int argc, char **argv)
 {
-    struct store_options options = {.folder = argc == 2 ? argv[1] : "", .wake = wake};
+    struct store_options options = {.dir = argc == 2 ? argv[1] : "", .wake = wake};
     struct store *store = NULL;
     struct buffer error = {0};
     struct buffer row = {0};

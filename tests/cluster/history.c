@@ -83,7 +83,7 @@ struct history {
     uint64_t seconds;
     uint64_t seed;
     uint64_t timeout_ms; /* session timeout; 0 selects the default */
-    char folder[32];     /* the directory of this run */
+    char dir[32];        /* the directory of this run */
     char log[40];        /* the path of the node that gets the appends */
     uv_loop_t loop;
     uv_signal_t stop;
@@ -123,7 +123,7 @@ static const char *register_path(size_t number)
 {
     static char path[64];
 
-    (void)snprintf(path, sizeof(path), "%s/%zu", history.folder, number);
+    (void)snprintf(path, sizeof(path), "%s/%zu", history.dir, number);
     return path;
 }
 
@@ -396,7 +396,7 @@ static void begin(void)
         buffer_done(&servers);
     }
     CHECK(run_until_all(is_ready));
-    make_node(history.folder, WIRE__KIND__KIND_DIR);
+    make_node(history.dir, WIRE__KIND__KIND_DIR);
     make_node(history.log, WIRE__KIND__KIND_FILE);
     for (size_t i = 0; i < history.registers; i++) {
         make_node(register_path(i), WIRE__KIND__KIND_FILE);
@@ -573,8 +573,8 @@ int main(int argc, char **argv)
     }
     logging_set_level(LOG_LEVEL_ERROR);
     (void)printf("SEED=%" PRIu64 "\n", history.seed);
-    (void)snprintf(history.folder, sizeof(history.folder), "/history-%" PRIx64, history.seed);
-    (void)snprintf(history.log, sizeof(history.log), "%s/log", history.folder);
+    (void)snprintf(history.dir, sizeof(history.dir), "/history-%" PRIx64, history.seed);
+    (void)snprintf(history.log, sizeof(history.log), "%s/log", history.dir);
     begin();
     CHECK(uv_signal_init(&history.loop, &history.stop) == 0);
     CHECK(uv_signal_start(&history.stop, on_stop, SIGTERM) == 0);

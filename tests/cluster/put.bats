@@ -8,7 +8,7 @@ load ../lib/slow_clock
 
 q() { ctl 1 "$@"; }
 
-# Starts a replica with a history on /config, and makes the local folder $T/new.
+# Starts a replica with a history on /config, and makes the local directory $T/new.
 start()
 {
     start_ensemble 1
@@ -34,7 +34,7 @@ of() { field "$2" q --json stat "$1"; }
 
 describe() { (cd "$1" && find . -mindepth 1 -printf '%p %y %m %U:%G %l\n' -type f -exec cksum {} + | sort); }
 
-# The mount $T/a shows /config/app exactly like the local folder.
+# The mount $T/a shows /config/app exactly like the local directory.
 is_equal() { sync "$T/a" && diff <(describe "$T/new") <(describe "$T/a/config/app"); }
 
 @test "put copies one release if its source is switched meanwhile, and nothing if a file is replaced" {
@@ -67,7 +67,7 @@ is_equal() { sync "$T/a" && diff <(describe "$T/new") <(describe "$T/a/config/ap
     [ "$(applied 1)" -lt 20 ]
 }
 
-@test "put makes a path equal to a folder in one entry, and changes only what differs" {
+@test "put makes a path equal to a directory in one entry, and changes only what differs" {
     start
     mount_tree a 1
     head -c 2500000 /dev/urandom >"$T/new/large"

@@ -21,7 +21,7 @@ release_is_refused()
     [ ! -e build/dist ]
 }
 
-@test "make release refuses a changed, staged, removed or new file, and a folder that is no clone" {
+@test "make release refuses a changed, staged, removed or new file, and a directory that is no clone" {
     enter_small_repository
     echo >>packaging/debian/control
     release_is_refused 'differs from its commit* M packaging/debian/control'

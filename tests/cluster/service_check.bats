@@ -55,7 +55,7 @@ finds() { refuses 1 "quorumd: $2" check "$1"; }
     accepts 'socket = /srv/data/sock'
 }
 
-@test "--check names the folders and ports that the unit denies to the service" {
+@test "--check names the directories and ports that the unit denies to the service" {
     local hidden='the service cannot see /run/user: choose another directory'
     finds 'data = /run/user/0' "data = /run/user/0: $hidden"
     ln -s /run/user/0 "$ROOT/srv/to-hidden"

@@ -68,7 +68,7 @@ rejects()
     prints mine cat state/watch/replaced/own
 }
 
-@test "the check sees the future folder, with the host's own files" {
+@test "the check sees the future directory, with the host's own files" {
     needs_root
     touch "$T/new/dropped"
     settle 'check = echo $(ls etc) $(cat etc/conf) >>seen; ! grep bad etc/conf'
@@ -202,7 +202,7 @@ rejects()
     in_place v1
 }
 
-@test "the way back and the new file are synced before the rename, and the folder before the commit" {
+@test "the way back and the new file are synced before the rename, and the directory before the commit" {
     mkdir "$T/etc"
     echo mine >"$T/etc/conf"
     PROGRAM='strace -D -f -y -o trace -e /sync|rename quorumctl' settle

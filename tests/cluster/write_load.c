@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `write_load SERVERS FOLDER NAME IN_FLIGHT` is a write load whose result can be checked afterwards. One session creates
+ * `write_load SERVERS DIR NAME IN_FLIGHT` is a write load whose result can be checked afterwards. One session creates
  * the sequential nodes FOLDER/NAME-N- for N = 1, 2, 3 ..., IN_FLIGHT at a time, and continues when replicas fail. On
  * SIGTERM it waits for the writes in flight and exits. tests/lib/pace.h describes when it pauses.
  *
@@ -36,7 +36,7 @@ struct slot {
 };
 
 struct load {
-    const char *folder;
+    const char *dir;
     const char *name;
     uv_loop_t loop;
     uv_signal_t on_term;
@@ -82,7 +82,7 @@ static void slot_next(struct slot *slot)
         return;
     }
     slot->number = ++load->next;
-    int len = snprintf(path, sizeof path, "%s/%s-%llu-", load->folder, load->name,
+    int len = snprintf(path, sizeof path, "%s/%s-%llu-", load->dir, load->name,
                        (unsigned long long)slot->number);
     CHECK(len > 0 && (size_t)len < sizeof path);
     Wire__Request *request =
@@ -165,7 +165,7 @@ int main(int argc, char **argv)
     }
     logging_set_level(LOG_LEVEL_ERROR);
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
-    load.folder = argv[2];
+    load.dir = argv[2];
     load.name = argv[3];
     struct client_options options = {.servers = argv[1],
                                      .program = "write_load",

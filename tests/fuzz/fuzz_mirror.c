@@ -19,7 +19,7 @@ static void read_and_save(const uint8_t *bytes, size_t len)
     struct copy_loaded first;
     struct copy_loaded second;
     struct copy_file file = {0};
-    struct folder_change saved = {.is_whole = false};
+    struct mirror_dir_change saved = {.is_whole = false};
 
     if (copy_file_decode(bytes, len, &first) != ERR_OK) {
         return;
@@ -30,7 +30,7 @@ static void read_and_save(const uint8_t *bytes, size_t len)
         copy_free(second.copy);
         wire_free(&second.head->base);
     }
-    folder_change_done(&saved);
+    mirror_dir_change_done(&saved);
     copy_file_done(&file);
     copy_free(first.copy);
     wire_free(&first.head->base);

@@ -34,13 +34,13 @@ static struct input seeds[SEEDS_MAX];
 static size_t seed_count;
 static char dying[96];
 
-static void read_seed(const char *folder, const char *name)
+static void read_seed(const char *dir, const char *name)
 {
     struct input *seed = &seeds[seed_count];
     char path[512];
 
     CHECK(seed_count < SEEDS_MAX);
-    (void)snprintf(path, sizeof path, "%s/%s", folder, name);
+    (void)snprintf(path, sizeof path, "%s/%s", dir, name);
     FILE *file = fopen(path, "re");
     CHECK(file != NULL);
     seed->len = fread(seed->bytes, 1, sizeof seed->bytes, file);
@@ -56,17 +56,17 @@ static int by_bytes(const void *a, const void *b)
 /* Reads the corpus named after the program: try_jute reads tests/fuzz/corpus/jute. */
 static void read_corpus(const char *program)
 {
-    char folder[256];
+    char dir[256];
     const char *name = strrchr(program, '_');
 
     CHECK(name != NULL);
-    (void)snprintf(folder, sizeof folder, "tests/fuzz/corpus/%s", name + 1);
-    DIR *corpus = opendir(folder);
+    (void)snprintf(dir, sizeof dir, "tests/fuzz/corpus/%s", name + 1);
+    DIR *corpus = opendir(dir);
     const struct dirent *file = NULL;
     CHECK(corpus != NULL);
     while ((file = readdir(corpus)) != NULL) {
         if (file->d_name[0] != '.') {
-            read_seed(folder, file->d_name);
+            read_seed(dir, file->d_name);
         }
     }
     (void)closedir(corpus);

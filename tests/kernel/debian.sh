@@ -33,7 +33,7 @@ unpacked=/usr/local/lib/quorumfs-tests/linux-6.1
 kernel=$unpacked/usr/bin/linux.uml
 [ -x "$kernel" ] || { echo "linux.uml is not installed: packaging/deps.sh" >&2 && exit 1; }
 
-# Avoid /dev, where run.sh puts its folders, because the guest kernel has its own /dev.
+# Avoid /dev, where run.sh puts its directories, because the guest kernel has its own /dev.
 case ${TMPDIR:-} in
 "" | /dev/*) TMPDIR=/tmp ;;
 esac
@@ -49,7 +49,7 @@ mount -t sysfs sys /sys
 mount -t tmpfs tmpfs /run
 mount -t tmpfs tmpfs /mnt
 mkdir -p /run/out /dev/shm /dev/pts
-# The newer system calls for mounting take no folder as an option.
+# The newer system calls for mounting take no directory as an option.
 LIBMOUNT_FORCE_MOUNT2=always mount -t hostfs -o "$work" none /run/out
 exec >/run/out/tap 2>/run/out/errors </dev/null
 mount -t tmpfs shm /dev/shm

@@ -31,7 +31,7 @@ struct bench_call {
 static struct bench {
     uv_loop_t loop;
     uv_timer_t limit;
-    char folder[64];
+    char dir[64];
     struct fake_replica fake[BENCH_FAKES];
     size_t compared[BENCH_FAKES];  /* the requests that expect_requests has seen */
     struct client_options options; /* A test may change these and the timers before bench_start. */
@@ -226,10 +226,10 @@ static inline int bench_setup(void **state)
     logging_set_level(LOG_LEVEL_ERROR);
     assert_int_equal(uv_loop_init(&bench.loop), 0);
     assert_int_equal(uv_timer_init(&bench.loop, &bench.limit), 0);
-    (void)snprintf(bench.folder, sizeof bench.folder, "/tmp/quorumfs-client-XXXXXX");
-    assert_non_null(mkdtemp(bench.folder));
+    (void)snprintf(bench.dir, sizeof bench.dir, "/tmp/quorumfs-client-XXXXXX");
+    assert_non_null(mkdtemp(bench.dir));
     for (int i = 0; i < BENCH_FAKES; i++) {
-        fake_start(&bench.fake[i], &bench.loop, bench.folder, i);
+        fake_start(&bench.fake[i], &bench.loop, bench.dir, i);
     }
     return 0;
 }
@@ -250,7 +250,7 @@ static inline int bench_teardown(void **state)
     uv_close((uv_handle_t *)&bench.limit, NULL);
     assert_int_equal(uv_run(&bench.loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(uv_loop_close(&bench.loop), 0);
-    test_folder_remove(bench.folder);
+    test_dir_remove(bench.dir);
     return 0;
 }
 

@@ -41,7 +41,7 @@ two_hosts()
     q rollout wait -w 20 -n 2 /config/app
 }
 
-# deploy TEXT [OPTION...]: deploys a folder whose file has this text.
+# deploy TEXT [OPTION...]: deploys a directory whose file has this text.
 deploy() { echo "$1" >"$T/new/conf" && q deploy "${@:2}" "$T/new" /config/app; }
 
 # start_deploy TEXT [OPTION...]: the same in the background, with the output in $T/TEXT.log; $! is its pid.

@@ -303,7 +303,7 @@ static void on_connection(uv_stream_t *listener, int status)
     fake->conn = conn;
 }
 
-void fake_start(struct fake_replica *fake, uv_loop_t *loop, const char *folder, int number)
+void fake_start(struct fake_replica *fake, uv_loop_t *loop, const char *dir, int number)
 {
     *fake = (struct fake_replica){.loop = loop,
                                   .answering = true,
@@ -313,7 +313,7 @@ void fake_start(struct fake_replica *fake, uv_loop_t *loop, const char *folder, 
                                   .session = 7,
                                   .timeout_ms = 10000,
                                   .zxid = 100};
-    (void)snprintf(fake->path, sizeof fake->path, "%s/%d.sock", folder, number);
+    (void)snprintf(fake->path, sizeof fake->path, "%s/%d.sock", dir, number);
     CHECK(uv_pipe_init(loop, &fake->listener, 0) == 0);
     fake->listener.data = fake;
     CHECK(uv_pipe_bind(&fake->listener, fake->path) == 0);

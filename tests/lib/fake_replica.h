@@ -72,8 +72,8 @@ struct fake_replica {
     size_t unwatches;
 };
 
-/* Listens in `folder`. Defaults: answers all, leader 1, session 7, timeout 10 s. */
-void fake_start(struct fake_replica *fake, uv_loop_t *loop, const char *folder, int number);
+/* Listens in `dir`. Defaults: answers all, leader 1, session 7, timeout 10 s. */
+void fake_start(struct fake_replica *fake, uv_loop_t *loop, const char *dir, int number);
 /* Closes the listener, if it is open, and the connection; run the loop afterwards. */
 void fake_stop(struct fake_replica *fake);
 /* Breaks the newest connection. */

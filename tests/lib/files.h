@@ -28,8 +28,8 @@ static inline int test_entry_remove(const char *path, const struct stat *attr, i
     return remove(path);
 }
 
-/* Removes the folder and everything below it. Follows no symlink and enters no mount. */
-static inline void test_folder_remove(const char *path)
+/* Removes the directory and everything below it. Follows no symlink and enters no mount. */
+static inline void test_dir_remove(const char *path)
 {
     CHECK(nftw(path, test_entry_remove, 8, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) == 0);
 }

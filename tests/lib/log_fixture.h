@@ -13,7 +13,7 @@
 #include "tests/lib/asserts.h"
 #include "tests/lib/sim_disk.h"
 
-#define LOG_FOLDER    "/log"
+#define LOG_DIR       "/log"
 #define FIRST_SEGMENT "/log/00000000000000000001.log"
 #define SECTOR        ((size_t)512) /* The first group of a segment begins after one sector. */
 #define LEN           900u          /* the usual length of an entry */
@@ -100,8 +100,8 @@ static inline void use_disk(struct sim_disk *disk)
 static inline void new_disk(uint64_t seed, size_t segment_bytes)
 {
     use_disk(sim_disk_new(seed));
-    tested.options = (struct log_options){
-        .folder = LOG_FOLDER, .io = &tested.io, .segment_bytes = segment_bytes};
+    tested.options =
+        (struct log_options){.dir = LOG_DIR, .io = &tested.io, .segment_bytes = segment_bytes};
 }
 
 static inline void new_log(uint64_t seed, size_t segment_bytes)
@@ -155,7 +155,7 @@ static inline void close_copy(struct log_fixture original)
 
 static inline const char *segment_path(uint64_t first_index)
 {
-    return formatted(LOG_FOLDER "/%020ju.log", (uintmax_t)first_index);
+    return formatted(LOG_DIR "/%020ju.log", (uintmax_t)first_index);
 }
 
 static inline bool has_segment(uint64_t first_index)

@@ -2,15 +2,15 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # inner shells expand these
 #
-# Runs a script in a private copy of this machine: `load ../lib/machine_copy`. $T is the folder of the test. The copy sees
-# the folder $OFFERED as /mnt/debs.
+# Runs a script in a private copy of this machine: `load ../lib/machine_copy`. $T is the directory of the test. The copy sees
+# the directory $OFFERED as /mnt/debs.
 
 # Timeout for one test machine, in seconds. It only catches hangs: dpkg alone may take more than a minute while other
 # tests run.
 export MACHINE_SECONDS=600
 
 # Runs in new namespaces, and leaves the shell in $T/machine, a private copy of this machine without quorumfs. Its
-# temporary folders start empty, or systemd would spend seconds on cleaning them.
+# temporary directories start empty, or systemd would spend seconds on cleaning them.
 prepare_machine()
 {
     local folder

@@ -22,7 +22,7 @@ start_machine_host()
     start_container_host
     [ -n "${DEBS:-}" ] || build_packages
     podman network create --internal --disable-dns --subnet 10.78.0.0/24 --gateway 10.78.0.254 site
-    # These folders start empty, because podman would copy their content at each boot.
+    # These directories start empty, because podman would copy their content at each boot.
     on_host mkdir -p /mnt/base.files/{tmp,run,mnt,var/tmp,var/log/journal}
     on_host setfattr -n trusted.overlay.opaque -v y /mnt/base.files/{tmp,run,mnt,var/tmp,var/log/journal}
     mount_copy base /

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Git repositories for the tests of releases and of the soak: `load ../lib/repository`. $SOURCES is the folder of the
+# Git repositories for the tests of releases and of the soak: `load ../lib/repository`. $SOURCES is the directory of the
 # sources under test.
 
 SOURCES=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -10,7 +10,7 @@ SOURCES=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1
 unset MAKEFLAGS MAKELEVEL
 
-# Commits all files of the current folder, with a date that is older than any build.
+# Commits all files of the current directory, with a date that is older than any build.
 commit_all()
 {
     git add --all

@@ -6,7 +6,7 @@
  *   - clean if both images agree;
  *   - dirty if the next fdatasync will write it;
  *   - lost if a failed fdatasync has dropped it. It still reads as written, but no later fdatasync writes it.
- * Folders also have two images, the visible names and the durable names, and an ordered list of the changes in between.
+ * Directories also have two images, the visible names and the durable names, and an ordered list of the changes in between.
  */
 #include "tests/lib/sim_disk.h"
 
@@ -46,7 +46,7 @@ struct names {
     size_t count;
 };
 
-/* A change of a folder that is not durable yet. */
+/* A change of a directory that is not durable yet. */
 struct change {
     char *from; /* NULL: `to` is created */
     char *to;   /* NULL: `from` is removed */
@@ -103,13 +103,12 @@ static char *copied(const char *text)
     return copy;
 }
 
-/* True if the file is directly in the folder. */
-static bool is_in(const char *path, const char *folder)
+/* True if the file is directly in the directory. */
+static bool is_in(const char *path, const char *dir)
 {
-    size_t len = strlen(folder);
+    size_t len = strlen(dir);
 
-    return strncmp(path, folder, len) == 0 && path[len] == '/' &&
-           strchr(path + len + 1, '/') == NULL;
+    return strncmp(path, dir, len) == 0 && path[len] == '/' && strchr(path + len + 1, '/') == NULL;
 }
 
 /* ---- files ---- */
@@ -261,8 +260,7 @@ static void names_change(struct names *names, const struct change *change)
     }
 }
 
-static void change_folder(struct sim_disk *disk, const char *from, const char *to,
-                          struct file *file)
+static void change_dir(struct sim_disk *disk, const char *from, const char *to, struct file *file)
 {
     struct change *change = NULL;
 
@@ -273,14 +271,14 @@ static void change_folder(struct sim_disk *disk, const char *from, const char *t
     names_change(&disk->now, change);
 }
 
-/* Applies each change of a folder (NULL: of all folders) to the durable names with a chance of `quarters` in 4. */
-static void changes_settle(struct sim_disk *disk, const char *folder, uint64_t quarters)
+/* Applies each change of a directory (NULL: of all directories) to the durable names with a chance of `quarters` in 4. */
+static void changes_settle(struct sim_disk *disk, const char *dir, uint64_t quarters)
 {
     size_t kept = 0;
 
     for (size_t i = 0; i < disk->change_count; i++) {
         struct change change = disk->changes[i];
-        if (folder != NULL && !is_in(change.from != NULL ? change.from : change.to, folder)) {
+        if (dir != NULL && !is_in(change.from != NULL ? change.from : change.to, dir)) {
             disk->changes[kept] = change;
             kept++;
             continue;
@@ -353,7 +351,7 @@ static int disk_open(void *context, const char *path, int flags, mode_t mode)
             return -1;
         }
         file = file_new(disk);
-        change_folder(disk, NULL, path, file);
+        change_dir(disk, NULL, path, file);
     } else if ((flags & O_TRUNC) != 0) {
         file_resize(file, 0);
     }
@@ -487,7 +485,7 @@ static int disk_rename(void *context, const char *from, const char *to)
         errno = ENOENT;
         return -1;
     }
-    change_folder(disk, from, to, name->file);
+    change_dir(disk, from, to, name->file);
     return 0;
 }
 
@@ -503,22 +501,22 @@ static int disk_unlink(void *context, const char *path)
         errno = ENOENT;
         return -1;
     }
-    change_folder(disk, path, NULL, name->file);
+    change_dir(disk, path, NULL, name->file);
     return 0;
 }
 
-static int disk_sync_folder(void *context, const char *folder)
+static int disk_sync_dir(void *context, const char *dir)
 {
     struct sim_disk *disk = context;
 
     if (fails(disk)) {
         return -1;
     }
-    changes_settle(disk, folder, /* all */ 4);
+    changes_settle(disk, dir, /* all */ 4);
     return 0;
 }
 
-static int disk_list(void *context, const char *folder, void (*each)(void *arg, const char *name),
+static int disk_list(void *context, const char *dir, void (*each)(void *arg, const char *name),
                      void *arg)
 {
     struct sim_disk *disk = context;
@@ -527,18 +525,18 @@ static int disk_list(void *context, const char *folder, void (*each)(void *arg, 
         return -1;
     }
     for (size_t i = 0; i < disk->now.count; i++) {
-        if (is_in(disk->now.name[i].path, folder)) {
-            each(arg, disk->now.name[i].path + strlen(folder) + 1);
+        if (is_in(disk->now.name[i].path, dir)) {
+            each(arg, disk->now.name[i].path + strlen(dir) + 1);
         }
     }
     return 0;
 }
 
-static int disk_space(void *context, const char *folder, uint64_t *out_total, uint64_t *out_free)
+static int disk_space(void *context, const char *dir, uint64_t *out_total, uint64_t *out_free)
 {
     struct sim_disk *disk = context;
 
-    (void)folder;
+    (void)dir;
     if (fails(disk)) {
         return -1;
     }
@@ -569,7 +567,7 @@ struct sim_disk *sim_disk_new(uint64_t seed)
         .size = disk_size,
         .rename = disk_rename,
         .unlink = disk_unlink,
-        .sync_folder = disk_sync_folder,
+        .sync_dir = disk_sync_dir,
         .list = disk_list,
         .space = disk_space,
     };

@@ -3,7 +3,7 @@
  * A disk in memory that implements struct log_io, for the tests of the log and for the simulator. It has these faults
  * of real disks:
  *   - A crash keeps a random subset of the sectors that were written since the last fdatasync of their file, and may
- *     or may not keep the file's new size. It also keeps a random subset of the changes to a folder since the folder's
+ *     or may not keep the file's new size. It also keeps a random subset of the changes to a directory since the directory's
  *     last sync. A rename is one change.
  *   - After a failed fdatasync, pages read as written but never reach the disk (ATC'20, Rebello et al.).
  *   - The N-th call can be made to fail. A failed write may have written its first bytes.
@@ -19,7 +19,7 @@
 
 struct sim_disk;
 
-/* Returns NULL if out of memory; a later lack of memory ends the program. Folders need not be created. */
+/* Returns NULL if out of memory; a later lack of memory ends the program. Directories need not be created. */
 struct sim_disk *sim_disk_new(uint64_t seed);
 /* Copies the files, durable or not, and the random state. The copy has no open descriptors and no faults. */
 struct sim_disk *sim_disk_copy(const struct sim_disk *disk);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A store in a temporary folder for the tests of server/store.
+ * A store in a temporary directory for the tests of server/store.
  */
 #include "tests/lib/store_fixture.h"
 
@@ -30,20 +30,19 @@ static void wake(void *arg)
 void store_fixture_init(struct store_fixture *fixture)
 {
     const char *base = getenv("TMPDIR");
-    char folder[sizeof(fixture->folder)];
+    char dir[sizeof(fixture->dir)];
 
-    int len =
-        snprintf(folder, sizeof(folder), "%s/test-store-XXXXXX", base != NULL ? base : "/tmp");
-    CHECK(len > 0 && (size_t)len < sizeof(folder));
-    CHECK(mkdtemp(folder) != NULL);
-    store_fixture_init_at(fixture, folder);
+    int len = snprintf(dir, sizeof(dir), "%s/test-store-XXXXXX", base != NULL ? base : "/tmp");
+    CHECK(len > 0 && (size_t)len < sizeof(dir));
+    CHECK(mkdtemp(dir) != NULL);
+    store_fixture_init_at(fixture, dir);
 }
 
-void store_fixture_init_at(struct store_fixture *fixture, const char *folder)
+void store_fixture_init_at(struct store_fixture *fixture, const char *dir)
 {
     *fixture = (struct store_fixture){.store = NULL};
-    int len = snprintf(fixture->folder, sizeof(fixture->folder), "%s", folder);
-    CHECK(len > 0 && (size_t)len < sizeof(fixture->folder));
+    int len = snprintf(fixture->dir, sizeof(fixture->dir), "%s", dir);
+    CHECK(len > 0 && (size_t)len < sizeof(fixture->dir));
     CHECK_OP(pthread_mutex_init(&fixture->lock, NULL), ==, 0);
     CHECK_OP(pthread_cond_init(&fixture->woken, NULL), ==, 0);
 }
@@ -52,7 +51,7 @@ void store_fixture_open(struct store_fixture *fixture)
 {
     struct buffer error = {.data = NULL};
     struct store_options options = {
-        .folder = fixture->folder,
+        .dir = fixture->dir,
         .replica_id = fixture->replica_id,
         .block_cache_bytes = fixture->has_default_sizes ? 0 : MIB,
         .write_buffer_bytes = fixture->has_default_sizes ? 0 : 64 * KIB,
@@ -88,7 +87,7 @@ void store_fixture_done(struct store_fixture *fixture)
     buffer_done(&fixture->value);
     (void)pthread_cond_destroy(&fixture->woken);
     (void)pthread_mutex_destroy(&fixture->lock);
-    test_folder_remove(fixture->folder);
+    test_dir_remove(fixture->dir);
 }
 
 pid_t store_fixture_spawn(struct store_fixture *fixture, const char *argument, size_t bytes)
@@ -100,7 +99,7 @@ pid_t store_fixture_spawn(struct store_fixture *fixture, const char *argument, s
     pid_t child = fork();
     if (child == 0) {
         CHECK(prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && dup2(ends[1], STDOUT_FILENO) >= 0);
-        _exit(execl("/proc/self/exe", "child", fixture->folder, argument, NULL));
+        _exit(execl("/proc/self/exe", "child", fixture->dir, argument, NULL));
     }
     CHECK(child > 0 && close(ends[1]) == 0);
     fixture->child_output = ends[0];

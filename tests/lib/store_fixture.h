@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The fixture for the tests of server/store: a store in a temporary folder. A test can wait until the store calls its
+ * The fixture for the tests of server/store: a store in a temporary directory. A test can wait until the store calls its
  * wake callback.
  */
 #pragma once
@@ -18,7 +18,7 @@
 #define STORE_FIXTURE_KEY_BYTES 5u
 
 struct store_fixture {
-    char folder[64];        /* made by store_fixture_init, removed by store_fixture_done */
+    char dir[64];           /* made by store_fixture_init, removed by store_fixture_done */
     bool has_default_sizes; /* if false, the caches are small, so that short tests see many files */
     uint64_t replica_id;
     struct store *store;
@@ -33,15 +33,15 @@ struct store_fixture {
 /* These functions exit on failure instead of using cmocka, because child programs call them too. */
 void store_fixture_init(struct store_fixture *fixture);
 
-/* Like store_fixture_init, but with a given folder. */
-void store_fixture_init_at(struct store_fixture *fixture, const char *folder);
+/* Like store_fixture_init, but with a given directory. */
+void store_fixture_init_at(struct store_fixture *fixture, const char *dir);
 
 void store_fixture_open(struct store_fixture *fixture);
 void store_fixture_close(struct store_fixture *fixture);
 void store_fixture_reopen(struct store_fixture *fixture);
 void store_fixture_done(struct store_fixture *fixture);
 
-/* Runs this program again, with the folder and `argument` as its arguments, and waits until it has written `bytes`
+/* Runs this program again, with the directory and `argument` as its arguments, and waits until it has written `bytes`
  * bytes to stdout. A plain fork would not do: the threads of RocksDB do not survive it. */
 pid_t store_fixture_spawn(struct store_fixture *fixture, const char *argument, size_t bytes);
 /* Kills that child, which must still be running. */

@@ -524,20 +524,20 @@ static void do_allocate(void)
 static void do_copy(void)
 {
     char other[4096];
-    char folder[4096];
+    char dir[4096];
     bool is_unnamed = below(2) == 0;
     (void)snprintf(other, sizeof other, "%s.copy", path());
-    (void)snprintf(folder, sizeof folder, "%s", path());
+    (void)snprintf(dir, sizeof dir, "%s", path());
     note(is_unnamed ? "unnamed copy" : "copy", 0, state.len);
-    int fd = is_unnamed ? open(dirname(folder), O_TMPFILE | O_RDWR, 0600)
+    int fd = is_unnamed ? open(dirname(dir), O_TMPFILE | O_RDWR, 0600)
                         : open(other, O_RDWR | O_CREAT | O_EXCL, 0600);
     ssize_t got = 1;
     for (off_t from = 0; fd >= 0 && got > 0;) {
         got = copy_file_range(state.handle[0], &from, fd, NULL, 1u << 30, 0);
     }
-    (void)snprintf(folder, sizeof folder, "/proc/self/fd/%d", fd);
+    (void)snprintf(dir, sizeof dir, "/proc/self/fd/%d", fd);
     stop_if(got != 0 ||
-                (is_unnamed && linkat(AT_FDCWD, folder, AT_FDCWD, other, AT_SYMLINK_FOLLOW) != 0),
+                (is_unnamed && linkat(AT_FDCWD, dir, AT_FDCWD, other, AT_SYMLINK_FOLLOW) != 0),
             "copy", 0);
     int handle = state.handle[0];
     state.handle[0] = open(other, O_RDONLY);
@@ -603,13 +603,13 @@ static void do_one(void)
 /* Switches to the other mount, after a read barrier. */
 static void change_roles(void)
 {
-    char folder[4096];
+    char dir[4096];
     drop_kept_map();
     close_all();
     state.now = 1 - state.now;
-    (void)snprintf(folder, sizeof folder, "%s", path());
+    (void)snprintf(dir, sizeof dir, "%s", path());
     /* Sync the directory as a read barrier. Otherwise this mount may still know the file under its other name. */
-    int fd = open(dirname(folder), O_RDONLY);
+    int fd = open(dirname(dir), O_RDONLY);
     stop_if(fd < 0 || fsync(fd) != 0 || close(fd) != 0, "barrier", 0);
     check_size();
     for (size_t i = 0; i < HANDLES; i++) {

@@ -316,7 +316,7 @@ follows_random_changes()
     wait_for 30 has_health whole
 }
 
-@test "a full disk only stops the saving, even if it has no room for the folder" {
+@test "a full disk only stops the saving, even if it has no room for the directory" {
     mount_other disk -t tmpfs -o size=256k,nr_inodes=4 none
     touch "$T"/disk/{1,2,3}
     echo small >"$A/etc/file"
@@ -415,7 +415,7 @@ PYTHON
     run -1 is_mounted b
 }
 
-@test "a reload keeps the names of hard links, and a folder that is gone only stops the saving" {
+@test "a reload keeps the names of hard links, and a directory that is gone only stops the saving" {
     mkdir "$T/var"
     echo one >"$A/etc/file"
     ln "$A/etc/file" "$A/etc/link"
@@ -547,7 +547,7 @@ PYTHON
     as 1234 cat "${names[@]/#/$B/}" | cmp "$T/wanted" -
 }
 
-@test "a mirror refuses options, keys and folders with which it cannot keep its promises" {
+@test "a mirror refuses options, keys and directories with which it cannot keep its promises" {
     refuses_mount 'absolute path' mirror=copy
     refuses_mount 'needs mirror=DIR' mirror_private
     refuses_mount 'cannot be combined' "mirror=$T/copy,consistency=linearizable"

@@ -6,7 +6,7 @@
 load ../lib/cluster
 load ../lib/repository
 
-@test "two clones give releases with the same bytes, whatever their folders, umask and environment" {
+@test "two clones give releases with the same bytes, whatever their directories, umask and environment" {
     enter_new_repository "$T/one"
     git clone --quiet . "$T/another clone"
     make release

@@ -5,7 +5,7 @@
 # Machines 1 to 3 have a replica and a mount, and 4 has only a mount, with a key and a mirror, and a watch. All of them
 # keep writing. Meanwhile a job holds a lock, and a deploy of the last release bakes.
 #
-# OLD_DEBS and NEW_DEBS name folders with existing packages.
+# OLD_DEBS and NEW_DEBS name directories with existing packages.
 
 load ../lib/cluster
 load ../lib/packages

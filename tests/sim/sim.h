@@ -18,7 +18,7 @@
  *     sim_scene_sessions.c, sim_zk_client.c scenes with ZooKeeper sessions
  *     sim_scene_space.c                     scenes of small and full disks
  *     sim_scene_bits.c, sim_bits.c          scenes of bad bits; bad rows and scrubs
- *     sim_restore.c                         restores of all data folders from older copies
+ *     sim_restore.c                         restores of all data directories from older copies
  *     sim_damage.c                          a disk that returns other bytes than were written
  */
 #pragma once
@@ -61,7 +61,7 @@ struct sim_rates {
     uint64_t error_every_us;  /* failing file calls */
     uint64_t flush_every_us;  /* flushes of a store */
     uint64_t clock_every_us;  /* wall clocks that jump by days, and back */
-    uint64_t wipe_at_us;      /* when one replica loses its folder; 0: never */
+    uint64_t wipe_at_us;      /* when one replica loses its directory; 0: never */
     uint64_t change_every_us; /* changes of the members */
     uint64_t log_keep_bytes;
     size_t segment_bytes;
@@ -74,7 +74,7 @@ struct sim_rates {
     uint64_t link_bytes_ms; /* speed of each direction of a link; 0: unlimited */
     bool has_one_lane;      /* on such a link, all messages wait behind the entries */
     uint32_t session_ms;    /* the clients' session timeout */
-    uint64_t copy_at_us;    /* all data folders are copied, to be put back later; 0: never */
+    uint64_t copy_at_us;    /* all data directories are copied, to be put back later; 0: never */
     uint64_t damage_at_us;  /* when one disk is damaged or reverts to an old copy; 0: never */
     uint64_t disk_bytes;    /* the size of each disk; 0: unknown, and never full */
     uint64_t
@@ -207,8 +207,8 @@ extern const struct sim_script sim_bits_scripts[SIM_BITS_SCRIPTS]; /* sim_scene_
 /* ---- older copies (sim_restore.c) ---- */
 
 void sim_known_done(struct sim_known *known);
-/* An event: the folders of all nodes are copied, and put back at a later time. The victim of a scene keeps its
- * folder, and returns later than the others. */
+/* An event: the directories of all nodes are copied, and put back at a later time. The victim of a scene keeps its
+ * directory, and returns later than the others. */
 void sim_copy_all(struct sim *sim, void *arg);
 
 /* ---- damaged disks (sim_damage.c) ---- */

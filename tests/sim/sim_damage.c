@@ -3,14 +3,14 @@
  * Damages the disk of one replica, the victim, so that it returns other bytes than were written
  * (docs/internals/consensus.md, "Damaged and old disks"). The damage often happens at the worst time, in these steps:
  *
- *     begin     a minority is switched off and falls behind; the victim's folder may be copied
- *     strike    the victim gets a bad sector, loses the end of its log, or has its folder replaced by the older copy
+ *     begin     a minority is switched off and falls behind; the victim's directory may be copied
+ *     strike    the victim gets a bad sector, loses the end of its log, or has its directory replaced by the older copy
  *     meet      a victim with an older copy is contacted by the witness (see below)
  *     finish    the minority returns, and all other replicas that have the lost entries are switched off
  *
  * Replicas can detect all of these faults. The file `end` has been synced before sectors go bad. An older copy is
  * detected by the witness, a leader that knows every entry that the victim had. Until the witness has contacted the
- * victim, all other messages of the victim are dropped. If the contact takes too long, the victim gets its real folder
+ * victim, all other messages of the victim are dropped. If the contact takes too long, the victim gets its real directory
  * back.
  */
 #include <inttypes.h>
@@ -33,7 +33,7 @@ struct sim_damage {
     struct sim_node *victim;
     bool is_behind[SIM_NODES_MAX];
     bool has_copy;
-    /* The older copy of the victim's folder. While the victim runs on that copy, this field holds its real folder. */
+    /* The older copy of the victim's directory. While the victim runs on that copy, this field holds its real directory. */
     struct sim_node copy;
     const struct sim_node *witness; /* the leader that the victim waits for, or NULL */
     uint64_t witness_life;
@@ -85,7 +85,7 @@ static void finish(struct sim *sim)
 
 /* ---- an older copy ---- */
 
-/* Swaps the folder of the stopped victim with the saved copy. */
+/* Swaps the directory of the stopped victim with the saved copy. */
 static void exchange(struct sim_damage *damage)
 {
     struct sim_node other;
@@ -162,7 +162,7 @@ static bool is_witness(const struct sim_node *node, const struct sim_node *victi
     return false;
 }
 
-/* Replaces the victim's folder with the older copy. Returns false if there is currently no witness. */
+/* Replaces the victim's directory with the older copy. Returns false if there is currently no witness. */
 static bool put_copy_back(struct sim *sim)
 {
     struct sim_damage *damage = sim->damage;

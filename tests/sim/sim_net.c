@@ -313,7 +313,7 @@ static struct packet *packet_raft(struct sim_node *from, const struct raft_messa
     return packet;
 }
 
-/* Checks that a node votes at most once per term, even across crashes. A node that has lost its folder counts as a new
+/* Checks that a node votes at most once per term, even across crashes. A node that has lost its directory counts as a new
  * voter. A candidate's vote for itself is cast when it acts as leader. */
 static void check_votes(struct sim_node *node, const struct raft_message *message)
 {

@@ -17,7 +17,7 @@
 struct sim;
 struct sim_client;
 
-#define SIM_LOG_FOLDER "/log"
+#define SIM_LOG_DIR "/log"
 
 #define SIM_PEERS 8u /* all node ids are below this */
 
@@ -101,7 +101,7 @@ struct sim_node {
     struct log *log;
     struct log_state log_state;
     struct sim_durable durable;
-    /* The log that the node had acknowledged before it lost its folder or entries. */
+    /* The log that the node had acknowledged before it lost its directory or entries. */
     struct sim_durable credit;
     /* The node's incarnation when it had the log in `credit`, or 0 if the node has lost nothing. */
     uint64_t credit_incarnation;
@@ -172,7 +172,7 @@ void sim_node_stop(struct sim_node *node); /* stops the node, if it is up; it re
 void sim_node_wipe(struct sim_node *node);
 void sim_node_pause(struct sim_node *node, uint64_t until_us);
 void sim_node_done(struct sim_node *node); /* frees the memory of a stopped node */
-/* Copies a stopped node's folder and the simulator's records about it. Either put the copy back once, or free it. */
+/* Copies a stopped node's directory and the simulator's records about it. Either put the copy back once, or free it. */
 void sim_node_copy(struct sim_node *to, const struct sim_node *from);
 void sim_node_put_back(struct sim_node *node, const struct sim_node *copy);
 bool sim_node_is_running(const struct sim_node *node);

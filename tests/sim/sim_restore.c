@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Simulates operators who stop all replicas, copy their data folders, and later restore the copies while the clients
+ * Simulates operators who stop all replicas, copy their data directories, and later restore the copies while the clients
  * keep running. The entries written after the copy are lost, and new entries reuse their indexes.
  *
  * The history that the checks have recorded is copied too. The model is not copied, but rebuilt from the remaining
@@ -40,7 +40,7 @@ static void known_copy(struct sim_known *to, const struct sim_known *from)
     sim_store_copy(&to->votes, from->votes);
 }
 
-/* The node keeps its folder, and returns when the others have elected a leader. */
+/* The node keeps its directory, and returns when the others have elected a leader. */
 static void survive(struct sim_node *node)
 {
     if (sim_chance(node->sim, 500000)) {

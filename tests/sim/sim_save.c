@@ -53,10 +53,10 @@ static int sync_nothing(void *context, int fd)
     return 0;
 }
 
-static int sync_no_folder(void *context, const char *folder)
+static int sync_no_dir(void *context, const char *dir)
 {
     (void)context;
-    (void)folder;
+    (void)dir;
     return 0;
 }
 
@@ -64,8 +64,8 @@ static void plant_in_disk(struct sim_node *node)
 {
     if (node->sim->plant == PLANT_NO_SYNC) {
         node->io.fdatasync = sync_nothing;
-    } else if (node->sim->plant == PLANT_FOLDER_NOT_SYNCED) {
-        node->io.sync_folder = sync_no_folder;
+    } else if (node->sim->plant == PLANT_DIR_NOT_SYNCED) {
+        node->io.sync_dir = sync_no_dir;
     }
 }
 
@@ -74,7 +74,7 @@ static enum err truncate_log(struct sim_node *node, uint64_t index)
     struct log_io right = node->io;
     if (node->sim->plant == PLANT_TRUNCATION_NOT_SYNCED) {
         node->io.fdatasync = sync_nothing;
-        node->io.sync_folder = sync_no_folder;
+        node->io.sync_dir = sync_no_dir;
     }
     enum err err = log_truncate(node->log, index);
     node->io = right;
@@ -447,7 +447,7 @@ bool sim_save_open(struct sim_node *node)
     node->io = *sim_disk_io(node->disk);
     plant_in_disk(node);
     struct log_options options = {
-        .folder = SIM_LOG_FOLDER, .io = &node->io, .segment_bytes = sim->rates.segment_bytes};
+        .dir = SIM_LOG_DIR, .io = &node->io, .segment_bytes = sim->rates.segment_bytes};
     enum err err = log_open(&options, &node->log, &node->log_state, &error);
     if (err == ERR_CORRUPT && node->has_bad_entry) {
         err = salvage_log(node, options);

@@ -103,7 +103,7 @@ static void begin_catch_up(struct sim *sim)
     sim_node_crash(sim->scene.victim);
 }
 
-/* Brings the victim back after the log has gone on, with its folder or without. */
+/* Brings the victim back after the log has gone on, with its directory or without. */
 static void bring_back(struct sim *sim)
 {
     if (sim->scene.step == 0 && step_lasts_us(sim) > 3 * SECOND_US) {

@@ -13,7 +13,7 @@
 #define SECTOR_BYTES     512u
 #define LOST_SECTORS_MAX 64u
 
-/* One of the files in the folder of the log. */
+/* One of the files in the directory of the log. */
 struct choice {
     struct sim *sim;
     uint64_t seen;
@@ -30,7 +30,7 @@ static void note_newest(void *arg, const char *name)
 {
     struct choice *choice = arg;
     char path[PATH_BYTES];
-    (void)snprintf(path, sizeof path, "%s/%s", SIM_LOG_FOLDER, name);
+    (void)snprintf(path, sizeof path, "%s/%s", SIM_LOG_DIR, name);
     if (is_segment(name) && strcmp(path, choice->path) > 0) {
         memcpy(choice->path, path, sizeof path);
     }
@@ -40,7 +40,7 @@ static void note_oldest(void *arg, const char *name)
 {
     struct choice *choice = arg;
     char path[PATH_BYTES];
-    (void)snprintf(path, sizeof path, "%s/%s", SIM_LOG_FOLDER, name);
+    (void)snprintf(path, sizeof path, "%s/%s", SIM_LOG_DIR, name);
     if (is_segment(name) && (choice->seen++ == 0 || strcmp(path, choice->path) < 0)) {
         memcpy(choice->path, path, sizeof path);
     }
@@ -51,7 +51,7 @@ static void note_any(void *arg, const char *name)
 {
     struct choice *choice = arg;
     if (sim_random(choice->sim, ++choice->seen) == 0) {
-        (void)snprintf(choice->path, sizeof choice->path, "%s/%s", SIM_LOG_FOLDER, name);
+        (void)snprintf(choice->path, sizeof choice->path, "%s/%s", SIM_LOG_DIR, name);
     }
 }
 
@@ -60,7 +60,7 @@ static struct choice choose(struct sim *sim, struct sim_disk *disk,
 {
     const struct log_io *io = sim_disk_io(disk);
     struct choice choice = {.sim = sim};
-    CHECK(io->list(io->context, SIM_LOG_FOLDER, note, &choice) == 0);
+    CHECK(io->list(io->context, SIM_LOG_DIR, note, &choice) == 0);
     return choice;
 }
 
@@ -93,7 +93,7 @@ void sim_sectors_spoil_one(struct sim_node *node)
         file = choose(sim, node->disk, note_newest);
     }
     if (sim_chance(sim, 300000)) {
-        (void)snprintf(file.path, sizeof file.path, "%s/vote", SIM_LOG_FOLDER);
+        (void)snprintf(file.path, sizeof file.path, "%s/vote", SIM_LOG_DIR);
     }
     (void)sim_disk_bytes(node->disk, file.path, &len);
     uint64_t count = written_sectors(node->disk, file.path) + 1; /* plus one unwritten sector */
@@ -144,9 +144,8 @@ void sim_sectors_check_last_group(struct sim_node *node)
 {
     struct sim *sim = node->sim;
     struct sim_disk *disk = sim_disk_copy(node->disk);
-    struct log_options options = {.folder = SIM_LOG_FOLDER,
-                                  .io = sim_disk_io(disk),
-                                  .segment_bytes = sim->rates.segment_bytes};
+    struct log_options options = {
+        .dir = SIM_LOG_DIR, .io = sim_disk_io(disk), .segment_bytes = sim->rates.segment_bytes};
     struct log_state state;
     struct log *log = NULL;
     /* The first start drops the torn end of the log. */
@@ -166,12 +165,12 @@ static void check_vote_copies(struct sim_node *node, struct sim_disk *original, 
 {
     for (uint64_t at = 0; at < len; at += SECTOR_BYTES) {
         struct sim_disk *disk = sim_disk_copy(original);
-        struct log_options options = {.folder = SIM_LOG_FOLDER,
+        struct log_options options = {.dir = SIM_LOG_DIR,
                                       .io = sim_disk_io(disk),
                                       .segment_bytes = node->sim->rates.segment_bytes};
         struct log_state state;
         struct log *log = NULL;
-        sim_disk_zero(disk, SIM_LOG_FOLDER "/vote", at, SECTOR_BYTES);
+        sim_disk_zero(disk, SIM_LOG_DIR "/vote", at, SECTOR_BYTES);
         CHECK(log_open(&options, &log, &state, NULL) == ERR_OK);
         if (state.vote_is_lost || state.term != term) {
             sim_failed(node->sim, "a bad sector took a vote", node->id, term);
@@ -183,9 +182,9 @@ static void check_vote_copies(struct sim_node *node, struct sim_disk *original, 
 
 void sim_sectors_check_vote(struct sim_node *node)
 {
-    static const char path[] = SIM_LOG_FOLDER "/vote";
+    static const char path[] = SIM_LOG_DIR "/vote";
     struct sim_disk *disk = sim_disk_copy(node->disk);
-    struct log_options options = {.folder = SIM_LOG_FOLDER,
+    struct log_options options = {.dir = SIM_LOG_DIR,
                                   .io = sim_disk_io(disk),
                                   .segment_bytes = node->sim->rates.segment_bytes};
     struct log_state old;

@@ -334,8 +334,8 @@ static void fail_some(struct sim *sim, void *arg)
     sim_at(sim, next_fault(sim, sim->rates.error_every_us), fail_some, NULL);
 }
 
-/* True if a voter may be removed. Runs that wipe or damage a data folder keep at least three voters, because with fewer
- * the loss of one folder would lose the majority. */
+/* True if a voter may be removed. Runs that wipe or damage a data directory keep at least three voters, because with fewer
+ * the loss of one directory would lose the majority. */
 static bool may_lose_voter(const struct sim *sim, const struct raft_members *members)
 {
     size_t voters = 0;
@@ -530,7 +530,7 @@ static void draw_churn(struct sim *sim)
     rates->wipe_at_us = 0;
 }
 
-/* Decides whether this run restores older copies of all folders. If so, the log keeps all entries, because a replica
+/* Decides whether this run restores older copies of all directories. If so, the log keeps all entries, because a replica
  * could not detect the restore for a client whose last entry was already compacted. */
 static void draw_copy(struct sim *sim)
 {

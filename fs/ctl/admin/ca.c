@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * quorumctl ca: makes certificates, so that users without a certificate authority can try TLS with ZooKeeper clients.
- * All files are in one folder. The authority is created with the first certificate. No replica is contacted.
+ * All files are in one directory. The authority is created with the first certificate. No replica is contacted.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -202,24 +202,24 @@ static enum err list_names(int count, char **names, struct buffer *out)
     return err;
 }
 
-static void print_files(const struct ctl *ctl, const char *folder, const char *name, bool is_server)
+static void print_files(const struct ctl *ctl, const char *dir, const char *name, bool is_server)
 {
     static const char *const client_keys[] = {"certfile", "keyfile", "ca"};
     static const char *const server_keys[] = {"tls_cert", "tls_key", "tls_ca"};
     const char *const *keys = is_server ? server_keys : client_keys;
 
     if (ctl->json) {
-        ctl_json_print(OBJECT(FIELD(keys[0], json_sprintf("%s/%s.pem", folder, name)),
-                              FIELD(keys[1], json_sprintf("%s/%s.key", folder, name)),
-                              FIELD(keys[2], json_sprintf("%s/" AUTHORITY ".pem", folder))));
+        ctl_json_print(OBJECT(FIELD(keys[0], json_sprintf("%s/%s.pem", dir, name)),
+                              FIELD(keys[1], json_sprintf("%s/%s.key", dir, name)),
+                              FIELD(keys[2], json_sprintf("%s/" AUTHORITY ".pem", dir))));
         return;
     }
     (void)printf(is_server ? "# For the quorumd.conf of %s:\n"
                            : "# For a ZooKeeper client, which is x509:CN=%s in ACLs:\n",
                  name);
-    (void)printf("%s = %s/%s.pem\n", keys[0], folder, name);
-    (void)printf("%s = %s/%s.key\n", keys[1], folder, name);
-    (void)printf("%s = %s/" AUTHORITY ".pem\n", keys[2], folder);
+    (void)printf("%s = %s/%s.pem\n", keys[0], dir, name);
+    (void)printf("%s = %s/%s.key\n", keys[1], dir, name);
+    (void)printf("%s = %s/" AUTHORITY ".pem\n", keys[2], dir);
 }
 
 static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
@@ -275,7 +275,7 @@ static bool make(const char *name, const char *names)
 {
     struct identity authority = {.key = NULL};
     struct identity identity = {.key = NULL};
-    /* The first call for a folder creates the authority. */
+    /* The first call for a directory creates the authority. */
     bool has_authority = access(AUTHORITY ".key", F_OK) == 0
                              ? read_identity(AUTHORITY, &authority)
                              : create(AUTHORITY, NULL, NULL, &authority);
@@ -289,7 +289,7 @@ static bool make(const char *name, const char *names)
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    char folder[PATH_MAX];
+    char dir[PATH_MAX];
     struct buffer names = {0};
     bool is_server = strcmp(ctl->argv[0], "server") == 0;
     enum ctl_exit code = check_usage(ctl, ctl->argc, ctl->argv);
@@ -297,7 +297,7 @@ static enum ctl_exit run(struct ctl *ctl)
     if (code != CTL_OK) {
         return code;
     }
-    if ((ctl->given['d'] && chdir(ctl->value['d']) != 0) || getcwd(folder, sizeof folder) == NULL) {
+    if ((ctl->given['d'] && chdir(ctl->value['d']) != 0) || getcwd(dir, sizeof dir) == NULL) {
         (void)complain(ctl->given['d'] ? ctl->value['d'] : ".", strerror(errno));
         return ctl_failed(ctl);
     }
@@ -308,7 +308,7 @@ static enum ctl_exit run(struct ctl *ctl)
     bool is_made = make(ctl->argv[1], is_server ? (const char *)names.data : NULL) &&
                    (!is_server || give_to_service(ctl->argv[1]));
     if (is_made) {
-        print_files(ctl, folder, ctl->argv[1], is_server);
+        print_files(ctl, dir, ctl->argv[1], is_server);
     }
     buffer_done(&names);
     return is_made ? CTL_OK : ctl_failed(ctl);

@@ -24,7 +24,7 @@
 #include "common/host/parse.h"
 #include "fs/ctl/admin/setup.h"
 
-#define FOLDER        "/etc/quorumfs"
+#define DIR           "/etc/quorumfs"
 #define CONFIGURATION "/etc/quorumfs/quorumd.conf"
 #define KEY_FILE      "/etc/quorumfs/peer.key"
 #define SOCKET        "/run/quorumfs/quorumd.sock"
@@ -382,7 +382,7 @@ static void print_next_steps(const struct setup *setup)
         return;
     }
     (void)printf("    printf '%%s\\n' SERVERS=unix:" SOCKET " MOUNTPOINT=/mnt/q \\\n"
-                 "        OPTIONS=key=" HOST_KEY_FILE " > " FOLDER "/mounts/q\n"
+                 "        OPTIONS=key=" HOST_KEY_FILE " > " DIR "/mounts/q\n"
                  "    systemctl enable --now quorumfs@q\n");
 }
 
@@ -444,8 +444,8 @@ static bool set_up(struct setup *setup)
     if (setup->count > 1) {
         print_ports(setup);
     }
-    if (mkdir(FOLDER, 0755) != 0 && errno != EEXIST) {
-        return setup_complain(FOLDER ": %s%s", strerror(errno),
+    if (mkdir(DIR, 0755) != 0 && errno != EEXIST) {
+        return setup_complain(DIR ": %s%s", strerror(errno),
                               errno == EACCES ? ": run it as root" : "");
     }
     bool is_first = setup->own == 0;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * quorumctl snapshot: saves the whole tree in a file. The replica sends the snapshot in its answers
- * (server/checkpoints/saver.h). An older replica, or one that is not reached by its socket, writes a file into its data folder
+ * (server/checkpoints/saver.h). An older replica, or one that is not reached by its socket, writes a file into its data directory
  * instead, which quorumctl copies.
  */
 #include <errno.h>
@@ -54,14 +54,14 @@ static bool rename_durably(int file, const char *name, const char *path)
         return false;
     }
     (void)snprintf(copied, sizeof copied, "%s", path);
-    int folder = open(dirname(copied), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (folder < 0) {
+    int dir = open(dirname(copied), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir < 0) {
         return syncfs(file) == 0;
     }
     /* EINVAL means that the filesystem cannot sync directories. */
-    bool is_durable = fsync(folder) == 0 || errno == EINVAL;
+    bool is_durable = fsync(dir) == 0 || errno == EINVAL;
     int reason = errno;
-    (void)close(folder);
+    (void)close(dir);
     errno = reason;
     return is_durable;
 }

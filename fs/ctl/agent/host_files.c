@@ -75,7 +75,7 @@ static bool do_find_obstacle(void *arg)
             checkout->is_file
                 ? "it is a directory, but the watched path is a file; add the file's name"
                 : "it is a file, but the watched path is a directory";
-    } else if (realpath((const char *)checkout->folder.data, copy) != NULL &&
+    } else if (realpath((const char *)checkout->dir.data, copy) != NULL &&
                path_is_within(copy, strlen(copy), place, strlen(place))) {
         job->obstacle = "it contains the agent's private directory; set 'state' to another one";
     }

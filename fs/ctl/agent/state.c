@@ -46,7 +46,7 @@ static void set_content(struct state *state, uint64_t content)
 static bool hash_copy(void *arg)
 {
     struct state *state = arg;
-    uint64_t hash = files_hash_all((const char *)state->copy.folder.data);
+    uint64_t hash = files_hash_all((const char *)state->copy.dir.data);
 
     set_content(state, hash != 0 ? hash_with(hash, state->data.data, state->data.len) : 0);
     return true;
@@ -170,7 +170,7 @@ bool state_make_like(const struct state *model, struct state *out)
     out->attr = model->attr;
     out->copy = state_checkout(out);
     out->copy.is_file = model->copy.is_file;
-    if (checkout_make_folder(out->ctl, &out->copy) != ERR_OK) {
+    if (checkout_make_dir(out->ctl, &out->copy) != ERR_OK) {
         errno = out->copy.local_errno != 0 ? out->copy.local_errno : ENOMEM;
         return false;
     }
@@ -179,7 +179,7 @@ bool state_make_like(const struct state *model, struct state *out)
 
 const char *state_root(const struct state *state)
 {
-    return (const char *)(state->copy.is_file ? state->copy.folder.data : state->copy.path.data);
+    return (const char *)(state->copy.is_file ? state->copy.dir.data : state->copy.path.data);
 }
 
 bool state_has_trouble(const struct state *state)
@@ -286,7 +286,7 @@ void state_rewrite_paths(const struct ctl *ctl, const struct state *state, const
 
 void state_done(struct state *state)
 {
-    if (state->file.len != 0 || state->copy.folder.len != 0) {
+    if (state->file.len != 0 || state->copy.dir.len != 0) {
         (void)blocking_call(state->ctl, remove_files, state);
     }
     buffer_done(&state->file);

@@ -147,13 +147,13 @@ static enum err take_source(struct ctl *ctl, const struct mounted *found)
 static enum err use_mount_of(struct ctl *ctl, const char *path, struct buffer *real,
                              bool *out_found, struct buffer *out_rest)
 {
-    char folder[PATH_BYTES_MAX] = "";
+    char dir[PATH_BYTES_MAX] = "";
     struct mounted found = {0};
 
-    if (path[0] != '/' && getcwd(folder, sizeof folder) == NULL) {
+    if (path[0] != '/' && getcwd(dir, sizeof dir) == NULL) {
         return err_from_errno(errno);
     }
-    enum err err = buffer_printf(real, "%s/%s", folder, path);
+    enum err err = buffer_printf(real, "%s/%s", dir, path);
     if (err == ERR_OK) {
         err = find_real(real, &found, out_found, out_rest);
     }
@@ -379,9 +379,9 @@ void ctl_prefer_socket(struct ctl *ctl)
     buffer_done(&sockets);
 }
 
-const char *ctl_temporary_folder(const char *fallback)
+const char *ctl_temporary_dir(const char *fallback)
 {
-    const char *folder = getenv("TMPDIR");
+    const char *dir = getenv("TMPDIR");
 
-    return folder != NULL && folder[0] != '\0' ? folder : fallback;
+    return dir != NULL && dir[0] != '\0' ? dir : fallback;
 }

@@ -34,4 +34,4 @@ bool ctl_allow_relay(struct ctl *ctl);
 void ctl_prefer_socket(struct ctl *ctl);
 
 /* Returns $TMPDIR, or `fallback` if that is unset or empty. */
-const char *ctl_temporary_folder(const char *fallback);
+const char *ctl_temporary_dir(const char *fallback);

@@ -4,7 +4,7 @@
  * steps of the next. So the number of round trips depends on the depth of the subtree, not on its size.
  *
  * Invariant: all names are valid and all paths are distinct, even if a replica sends a malformed answer. So it is safe
- * to use the paths for files below a local folder.
+ * to use the paths for files below a local directory.
  */
 #include "fs/ctl/core/subtree.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Holds the names and metadata of a subtree in memory. The subtree is either the current one ("today") or that of a
- * past moment, or a local directory (folder.h). Its root is called the top.
+ * past moment, or a local directory (local_tree.h). Its root is called the top.
  */
 #pragma once
 
@@ -25,7 +25,7 @@ struct subtree_node {
     /* A plan (restore_plan.h) can put the node's data into an upload of the session, where later plans find it. */
     uint64_t upload; /* the number of that upload, or 0 */
     bool is_uploaded;
-    /* For a local node (folder.h): hashes by which a change is noticed, of the node and of the file with its data. */
+    /* For a local node (local_tree.h): hashes by which a change is noticed, of the node and of the file with its data. */
     uint64_t stamp;
     uint64_t data_stamp;
     bool is_replaced; /* a plan must not reuse this current node */

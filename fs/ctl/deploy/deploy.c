@@ -203,10 +203,10 @@ static void catch_signals(struct ctl *ctl)
     }
 }
 
-static bool open_folder(struct deploy *deploy)
+static bool open_dir(struct deploy *deploy)
 {
     const struct deploy_options *options = deploy->options;
-    const struct put_options how = {.local = options->folder,
+    const struct put_options how = {.local = options->local,
                                     .to = options->argument,
                                     .excludes = options->excludes,
                                     .deletes = true,
@@ -218,11 +218,11 @@ static bool open_folder(struct deploy *deploy)
                                     .guard = deploy_check_content,
                                     .arg = deploy};
 
-    if (!put_open(deploy->ctl, &how, &deploy->folder)) {
+    if (!put_open(deploy->ctl, &how, &deploy->local)) {
         return false;
     }
-    if (put_local_kind(deploy->folder) > WIRE__KIND__KIND_DIR) {
-        (void)ctl_fail_because(deploy->ctl, options->folder, ERR_INVALID,
+    if (put_local_kind(deploy->local) > WIRE__KIND__KIND_DIR) {
+        (void)ctl_fail_because(deploy->ctl, options->local, ERR_INVALID,
                                "is no directory and no regular file");
         return false;
     }
@@ -248,7 +248,7 @@ static bool connect_for(struct deploy *deploy)
 
 enum deploy_result deploy_run(struct deploy *deploy)
 {
-    if ((deploy->options->folder != NULL && !open_folder(deploy)) || !connect_for(deploy) ||
+    if ((deploy->options->local != NULL && !open_dir(deploy)) || !connect_for(deploy) ||
         !deploy_check_history(deploy)) {
         return DEPLOY_FAILED;
     }
@@ -271,7 +271,7 @@ enum deploy_result deploy_run(struct deploy *deploy)
 void deploy_done(struct deploy *deploy)
 {
     json_decref(deploy->json);
-    put_close(deploy->folder);
+    put_close(deploy->local);
     machine_done(&deploy->machine);
     rollout_table_done(&deploy->table);
 }

@@ -11,7 +11,7 @@
 /* The options of the deploy. */
 struct deploy_options {
     const char *argument; /* PATH as the user gave it */
-    const char *folder;   /* NULL with --at */
+    const char *local;    /* NULL with --at */
     struct moment moment; /* the value of --at */
     struct deploy_policy policy;
     const char *note; /* may be NULL */
@@ -26,8 +26,8 @@ struct deploy_options {
 struct deploy {
     struct ctl *ctl;
     struct deploy_options *options;
-    json_t *json;       /* with --json: the result so far; else NULL */
-    struct put *folder; /* NULL with --at */
+    json_t *json;      /* with --json: the result so far; else NULL */
+    struct put *local; /* NULL with --at */
     struct machine machine;
     uint64_t session;      /* the session that last took or renewed the lock */
     uint64_t own_pin_zxid; /* the version that an earlier deploy with our key has pinned, or 0 */
@@ -67,7 +67,7 @@ enum err deploy_clear(struct deploy *deploy, uint64_t *out_zxid);
 /* Checks that the path has a history that outlasts the bakes, and finds the moment of --at. Prints its errors. */
 bool deploy_check_history(struct deploy *deploy);
 
-/* Refuses to remove all files, and warns of a folder that is too large for a watch. `arg` is the deploy. */
+/* Refuses to remove all files, and warns of a directory that is too large for a watch. `arg` is the deploy. */
 plan_guard deploy_check_content;
 
 /* ---- deploy_templates.c ---- */

@@ -55,7 +55,7 @@ bool deploy_check_history(struct deploy *deploy)
         return false;
     }
     return ctl_end(ctl, options->argument, err) == CTL_OK &&
-           (options->folder != NULL || options->policy.aborts || find_moment(deploy));
+           (options->local != NULL || options->policy.aborts || find_moment(deploy));
 }
 
 /* ---- the content ---- */
@@ -93,7 +93,7 @@ static struct content content_at(const struct subtree *subtree, const char *top)
     return content;
 }
 
-/* A folder that was not filled often has a hidden placeholder. A watched path that is removed is up to its hosts. */
+/* A directory that was not filled often has a hidden placeholder. A watched path that is removed is up to its hosts. */
 static bool check_files(const struct deploy *deploy, const char *path, struct content wanted,
                         struct content today)
 {

@@ -111,7 +111,7 @@ static bool take_share(const struct ctl *ctl, int option, struct share *out)
 static bool take_options(const struct ctl *ctl, struct deploy_options *out)
 {
     *out = (struct deploy_options){.argument = ctl->argv[ctl->argc - 1],
-                                   .folder = ctl->argc == 2 ? ctl->argv[0] : NULL,
+                                   .local = ctl->argc == 2 ? ctl->argv[0] : NULL,
                                    .policy = {.wait_ms = ROLLOUT_WAIT_MS_MAX,
                                               .has_limit = ctl->given['w'],
                                               .allows_no_hosts = ctl->given[NO_HOSTS],

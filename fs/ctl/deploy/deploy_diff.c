@@ -63,8 +63,8 @@ static enum err read_version(const struct plan *plan, struct subtree *subtree,
     if (node->target != NULL) {
         return buffer_printf(out, "%s\n", node->target);
     }
-    return subtree == plan->past && plan->folder != NULL ? folder_data(plan->folder, node, out)
-                                                         : subtree_data(subtree, node, out);
+    return subtree == plan->past && plan->local != NULL ? local_tree_data(plan->local, node, out)
+                                                        : subtree_data(subtree, node, out);
 }
 
 static bool print_lines(struct review *review, const struct subtree_node *old,

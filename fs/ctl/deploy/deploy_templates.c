@@ -39,8 +39,8 @@ static enum err read_node(struct review *review, const struct subtree_node *node
     if (subtree_is_dir(node) || (kind != WIRE__KIND__KIND_FILE && kind != WIRE__KIND__KIND_PLAIN)) {
         return values_refuse(&review->problem, node->path + 1, 0, TEMPLATE_NOT_REGULAR);
     }
-    return plan->folder != NULL ? folder_data(plan->folder, node, &review->data)
-                                : subtree_data(plan->past, node, &review->data);
+    return plan->local != NULL ? local_tree_data(plan->local, node, &review->data)
+                               : subtree_data(plan->past, node, &review->data);
 }
 
 static enum err check_template(struct review *review, const struct subtree_node *node,

@@ -44,7 +44,7 @@ static void show_change(void *arg, const struct plan *plan, uint64_t zxid)
 {
     struct deploy *deploy = arg;
 
-    if (plan->folder != NULL || deploy->options->is_dry_run) {
+    if (plan->local != NULL || deploy->options->is_dry_run) {
         deploy_warn_of_templates(plan);
     }
     deploy_print_changes(arg, plan, zxid);
@@ -57,7 +57,7 @@ static enum err try_change(struct deploy *deploy, uint64_t *out_zxid)
     const struct plan_options how = {
         .program = DEPLOY_PROGRAM, .note = options->note, .renew = renew_condition, .arg = deploy};
 
-    if (deploy->folder == NULL) {
+    if (deploy->local == NULL) {
         struct restore_request request = {.at_zxid = options->moment.zxid,
                                           .options = how,
                                           .excludes = options->excludes,
@@ -69,13 +69,12 @@ static enum err try_change(struct deploy *deploy, uint64_t *out_zxid)
         *out_zxid = request.zxid;
         return err;
     }
-    enum err err = options->is_dry_run
-                       ? put_send(deploy->folder, NULL, NULL, out_zxid)
-                       : put_send(deploy->folder, &how, CONDITION(deploy), out_zxid);
+    enum err err = options->is_dry_run ? put_send(deploy->local, NULL, NULL, out_zxid)
+                                       : put_send(deploy->local, &how, CONDITION(deploy), out_zxid);
     deploy->has_printed_error = err != ERR_OK;
     if (err == ERR_OK) {
-        put_warn(deploy->folder);
-        show_change(deploy, put_plan(deploy->folder), *out_zxid);
+        put_warn(deploy->local);
+        show_change(deploy, put_plan(deploy->local), *out_zxid);
     }
     return err;
 }

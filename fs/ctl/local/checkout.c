@@ -2,7 +2,7 @@
  *
  * Writes a subtree to local files. See checkout.h.
  *
- * Invariant: nothing is written outside the folder. Each name is created exclusively, and its parent is a directory
+ * Invariant: nothing is written outside the directory. Each name is created exclusively, and its parent is a directory
  * that this copy has created.
  */
 #include "fs/ctl/local/checkout.h"
@@ -193,24 +193,24 @@ static enum err write_metadata(struct job *job)
     return err;
 }
 
-enum err checkout_make_folder(const struct ctl *ctl, struct checkout *checkout)
+enum err checkout_make_dir(const struct ctl *ctl, struct checkout *checkout)
 {
-    enum err err = buffer_printf(&checkout->folder, "%s/quorumctl-XXXXXX",
-                                 workdir_temporary(checkout->workdir));
+    enum err err =
+        buffer_printf(&checkout->dir, "%s/quorumctl-XXXXXX", workdir_temporary(checkout->workdir));
 
-    if (err == ERR_OK && mkdtemp((char *)checkout->folder.data) == NULL) {
-        err = local_error(ctl, &checkout->folder, checkout);
+    if (err == ERR_OK && mkdtemp((char *)checkout->dir.data) == NULL) {
+        err = local_error(ctl, &checkout->dir, checkout);
     }
     if (err != ERR_OK) {
-        buffer_clear(&checkout->folder);
+        buffer_clear(&checkout->dir);
         return err;
     }
-    /* The copy must not inherit an ACL from the temporary folder. */
-    if (removexattr((const char *)checkout->folder.data, POSIX_ACL_DEFAULT) != 0 &&
-        errno != ENODATA && errno != ENOTSUP) {
-        return local_error(ctl, &checkout->folder, checkout);
+    /* The copy must not inherit an ACL from the temporary directory. */
+    if (removexattr((const char *)checkout->dir.data, POSIX_ACL_DEFAULT) != 0 && errno != ENODATA &&
+        errno != ENOTSUP) {
+        return local_error(ctl, &checkout->dir, checkout);
     }
-    return buffer_printf(&checkout->path, "%s/%s", (const char *)checkout->folder.data,
+    return buffer_printf(&checkout->path, "%s/%s", (const char *)checkout->dir.data,
                          checkout->is_file && checkout->file_name != NULL ? checkout->file_name
                                                                           : "copy");
 }
@@ -497,7 +497,7 @@ static enum err write_part(struct subtree *subtree, const char *local, struct ch
 static enum err begin_copy(struct job *job)
 {
     struct checkout *checkout = job->checkout;
-    enum err err = checkout_make_folder(job->subtree->ctl, checkout);
+    enum err err = checkout_make_dir(job->subtree->ctl, checkout);
 
     if (err == ERR_OK && !checkout->saves_space) {
         fetch_begin(&checkout->fetch, checkout->workdir);
@@ -527,7 +527,7 @@ static enum err write_copy(struct subtree *subtree, struct checkout *out)
         (void)fprintf(stderr,
                       "quorumctl: %s: %s: cannot store ACLs there, so some files of the copy have "
                       "narrower modes; set --state or TMPDIR to a filesystem with ACLs\n",
-                      ctl->command->name, ESCAPED(out->folder));
+                      ctl->command->name, ESCAPED(out->dir));
     }
     return err;
 }
@@ -554,10 +554,10 @@ enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid
 
 void checkout_done(struct checkout *checkout)
 {
-    if (checkout->folder.len != 0) {
-        files_remove_all((const char *)checkout->folder.data);
+    if (checkout->dir.len != 0) {
+        files_remove_all((const char *)checkout->dir.data);
     }
-    buffer_done(&checkout->folder);
+    buffer_done(&checkout->dir);
     buffer_done(&checkout->path);
     *checkout = (struct checkout){0};
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Copies a file or a directory of the tree, as of one moment, into a private local folder.
+ * Copies a file or a directory of the tree, as of one moment, into a private local directory.
  *
  * The copy has the data, permission bits, ACLs and modification times of the nodes, and their owners and groups as far as
  * permissions.h can set them. Set-ID bits, other extended attributes, devices, FIFOs and sockets are not copied. In the copy,
@@ -25,10 +25,10 @@ struct checkout {
     uint64_t known_listing; /* the `listing` of a state of which the caller needs no copy, or 0 */
     /* The copy must not be newer than the given zxid, even if a subdirectory's own history has dropped that state. */
     bool is_pinned;
-    struct buffer folder; /* private folder (mode 0700); empty if none exists */
-    struct buffer path;   /* path of the copy, inside `folder`; a C string */
-    Wire__Attr attr;      /* attributes of the node that was copied */
-    bool is_file;         /* that node is no directory */
+    struct buffer dir;  /* private directory (mode 0700); empty if none exists */
+    struct buffer path; /* path of the copy, inside `dir`; a C string */
+    Wire__Attr attr;    /* attributes of the node that was copied */
+    bool is_file;       /* that node is no directory */
     /* A hash of the path and of all metadata that decides the copy. It is 0 unless one history has all nodes. */
     uint64_t listing;
     bool is_known; /* the state has known_listing, so nothing was written */
@@ -53,8 +53,8 @@ struct checkout {
 enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
                        struct checkout *out);
 
-/* Only creates `folder` and sets `path`, for a caller that has the content. Fails with ERR_IO or ERR_MEMORY. */
-enum err checkout_make_folder(const struct ctl *ctl, struct checkout *checkout);
+/* Only creates `dir` and sets `path`, for a caller that has the content. Fails with ERR_IO or ERR_MEMORY. */
+enum err checkout_make_dir(const struct ctl *ctl, struct checkout *checkout);
 
-/* Removes the folder with all its content, including files added later, and zeroes the struct. */
+/* Removes the directory with all its content, including files added later, and zeroes the struct. */
 void checkout_done(struct checkout *checkout);

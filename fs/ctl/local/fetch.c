@@ -45,15 +45,15 @@ static size_t chunk_bytes(const Wire__Attr *attr, size_t chunk)
 static bool name_chunk(const struct fetch *fetch, const Wire__Attr *attr, size_t chunk,
                        char out[static PATH_MAX])
 {
-    return files_format(out, "%s/%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-%zu",
-                        fetch->folder, attr->ino, attr->mzxid, (uint64_t)attr->birth_ns,
-                        (uint64_t)attr->mtime_ns, chunk);
+    return files_format(out, "%s/%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-%zu", fetch->dir,
+                        attr->ino, attr->mzxid, (uint64_t)attr->birth_ns, (uint64_t)attr->mtime_ns,
+                        chunk);
 }
 
 void fetch_begin(struct fetch *fetch, struct workdir *workdir)
 {
-    if (workdir_path(workdir, "data", fetch->folder)) {
-        (void)mkdir(fetch->folder, S_IRWXU);
+    if (workdir_path(workdir, "data", fetch->dir)) {
+        (void)mkdir(fetch->dir, S_IRWXU);
         fetch->needed = omap_new();
     }
 }
@@ -181,10 +181,10 @@ bool fetch_read(const struct fetch *fetch, const struct subtree_node *node, stru
     return is_kept && out->len == node->attr.data_bytes;
 }
 
-static int remove_unless_needed(void *arg, int folder, const char *name)
+static int remove_unless_needed(void *arg, int dir, const char *name)
 {
     if (omap_get(arg, name, strlen(name)) == NULL) {
-        (void)unlinkat(folder, name, 0);
+        (void)unlinkat(dir, name, 0);
     }
     return 0;
 }
@@ -195,9 +195,9 @@ void fetch_end(struct fetch *fetch, bool removes_all)
         return;
     }
     if (removes_all) {
-        files_remove_all(fetch->folder);
+        files_remove_all(fetch->dir);
     } else {
-        (void)disk_for_each(fetch->folder, remove_unless_needed, fetch->needed);
+        (void)disk_for_each(fetch->dir, remove_unless_needed, fetch->needed);
     }
     omap_free(fetch->needed);
     *fetch = (struct fetch){0};

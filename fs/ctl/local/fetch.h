@@ -10,8 +10,8 @@
 
 /* The downloads of one copy. A zeroed struct keeps nothing, and reads each file by itself. */
 struct fetch {
-    char folder[PATH_MAX];
-    struct omap *needed; /* the names in `folder` that this copy uses */
+    char dir[PATH_MAX];
+    struct omap *needed; /* the names in `dir` that this copy uses */
 };
 
 /* All functions but fetch_missing block. */

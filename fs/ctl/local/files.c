@@ -53,22 +53,22 @@ bool files_format(char out[static PATH_MAX], const char *format, ...)
     return len < PATH_MAX;
 }
 
-int files_open_root(const char *folder)
+int files_open_root(const char *root_path)
 {
-    return open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return open(root_path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
-bool files_make_root(const char *folder, mode_t mode)
+bool files_make_root(const char *root_path, mode_t mode)
 {
     char part[PATH_MAX];
 
-    for (size_t len = 0; folder[len] != '\0';) {
-        len += strcspn(folder + len, "/");
-        len += strspn(folder + len, "/");
-        if (!files_format(part, "%.*s", (int)len, folder)) {
+    for (size_t len = 0; root_path[len] != '\0';) {
+        len += strcspn(root_path + len, "/");
+        len += strspn(root_path + len, "/");
+        if (!files_format(part, "%.*s", (int)len, root_path)) {
             return false;
         }
-        bool is_new = mkdir(part, folder[len] == '\0' ? mode : 0755) == 0;
+        bool is_new = mkdir(part, root_path[len] == '\0' ? mode : 0755) == 0;
         if (is_new ? disk_sync_parent(part) != 0 : errno != EEXIST) {
             return false;
         }
@@ -365,16 +365,17 @@ bool files_clone(int root, int labels, const char *path, int to, const char *nam
     return close_with(labelled.fd, is_done);
 }
 
-int files_make_parent(const char *folder, const char *path, bool syncs)
+int files_make_parent(const char *root_path, const char *path, bool syncs)
 {
     char name[PATH_MAX];
     size_t len = files_parent_len(path);
     size_t at = len;
 
-    if (mkdir(folder, S_IRWXU) == 0 ? syncs && disk_sync_parent(folder) != 0 : errno != EEXIST) {
+    if (mkdir(root_path, S_IRWXU) == 0 ? syncs && disk_sync_parent(root_path) != 0
+                                       : errno != EEXIST) {
         return -1;
     }
-    int root = files_open_root(folder);
+    int root = files_open_root(root_path);
     int dir = root >= 0 ? disk_close(root, files_open_deepest(root, path, &at)) : -1;
     for (; dir >= 0 && at < len; at += 1 + strlen(name)) {
         (void)files_format(name, "%.*s", (int)strcspn(path + at + 1, "/"), path + at + 1);
@@ -385,15 +386,15 @@ int files_make_parent(const char *folder, const char *path, bool syncs)
     return dir;
 }
 
-bool files_copy(int root, const char *path, const char *folder, bool syncs)
+bool files_copy(int root, const char *path, const char *root_path, bool syncs)
 {
     struct source source;
     char whole[PATH_MAX];
 
-    if (!files_format(whole, "%s%s", folder, path) || !source_open(root, path, &source)) {
+    if (!files_format(whole, "%s%s", root_path, path) || !source_open(root, path, &source)) {
         return false;
     }
-    int dir = files_make_parent(folder, path, syncs);
+    int dir = files_make_parent(root_path, path, syncs);
     if (dir >= 0 && unlink(whole) != 0 && errno == EISDIR && !S_ISDIR(source.status.st_mode)) {
         files_remove_all(whole);
     }
@@ -402,21 +403,21 @@ bool files_copy(int root, const char *path, const char *folder, bool syncs)
     return close_with(source.fd, close_with(dir, is_done));
 }
 
-/* ---- folders ---- */
+/* ---- directories ---- */
 
 static int by_name(const FTSENT **a, const FTSENT **b)
 {
     return strcmp((*a)->fts_name, (*b)->fts_name);
 }
 
-bool files_walk(const char *folder, const char *path,
+bool files_walk(const char *root_path, const char *path,
                 enum walk_step (*visit)(void *arg, const char *path, const struct stat *status),
                 void *arg)
 {
     char top[PATH_MAX];
     char *tops[] = {top, NULL};
-    size_t root_len = strlen(folder) + strlen("/.");
-    FTS *walk = files_format(top, "%s/.%s", folder, path)
+    size_t root_len = strlen(root_path) + strlen("/.");
+    FTS *walk = files_format(top, "%s/.%s", root_path, path)
                     ? fts_open(tops, FTS_PHYSICAL | FTS_NOCHDIR, by_name)
                     : NULL;
     enum walk_step step = WALK_ON;
@@ -476,10 +477,10 @@ static enum walk_step hash_one(void *arg, const char *path, const struct stat *s
     return WALK_ON;
 }
 
-uint64_t files_hash_all(const char *folder)
+uint64_t files_hash_all(const char *root_path)
 {
-    struct whole whole = {.root = files_open_root(folder)};
-    bool is_read = whole.root >= 0 && files_walk(folder, "", hash_one, &whole);
+    struct whole whole = {.root = files_open_root(root_path)};
+    bool is_read = whole.root >= 0 && files_walk(root_path, "", hash_one, &whole);
 
     return close_with(whole.root, is_read) ? whole.hash | 1u : 0;
 }

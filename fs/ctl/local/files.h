@@ -2,7 +2,7 @@
  *
  * Compares, copies and removes local files.
  *
- * A `root` is an open folder. A `path` below it has a slash before each name, and is "" for the root itself. No symbolic
+ * A `root` is an open directory. A `path` below it has a slash before each name, and is "" for the root itself. No symbolic
  * link in such a path is followed. The functions block. On failure they return false or -1, and set errno.
  */
 #pragma once
@@ -30,10 +30,10 @@ enum walk_step {
 bool files_format(char out[static PATH_MAX], const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-int files_open_root(const char *folder);
+int files_open_root(const char *root_path);
 
-/* Creates the folder unless it exists. Missing ancestors get the mode 0755. */
-bool files_make_root(const char *folder, mode_t mode);
+/* Creates the directory unless it exists. Missing ancestors get the mode 0755. */
+bool files_make_root(const char *root_path, mode_t mode);
 
 /* Creates an empty private file or directory. */
 bool files_make_mount_point(int dir, const char *name, bool is_dir);
@@ -63,24 +63,24 @@ bool files_set_permissions(int root, const char *path, const struct file_permiss
  * caller must sync `to`. */
 bool files_clone(int root, int labels, const char *path, int to, const char *name, bool syncs);
 
-/* Creates and opens the parent of `path` below a private folder. Removes what is in the way. */
-int files_make_parent(const char *folder, const char *path, bool syncs);
+/* Creates and opens the parent of `path` below a private directory. Removes what is in the way. */
+int files_make_parent(const char *root_path, const char *path, bool syncs);
 
-/* Clones a file to the same path below a private folder. Creates the directories, and removes what is in the way. */
-bool files_copy(int root, const char *path, const char *folder, bool syncs);
+/* Clones a file to the same path below a private directory. Creates the directories, and removes what is in the way. */
+bool files_copy(int root, const char *path, const char *root_path, bool syncs);
 
-/* Visits `path` below the folder and all its content, each directory before its content, in the order of the names. */
-bool files_walk(const char *folder, const char *path,
+/* Visits `path` below the directory and all its content, each directory before its content, in the order of the names. */
+bool files_walk(const char *root_path, const char *path,
                 enum walk_step (*visit)(void *arg, const char *path, const struct stat *status),
                 void *arg);
 
-/* Copies all that is in the folder `from` into the private folder `to`, with new times. */
+/* Copies all that is in the directory `from` into the private directory `to`, with new times. */
 bool files_copy_all(const char *from, const char *to);
 
-/* Returns a hash of all names and fingerprints in the folder, or 0. */
-uint64_t files_hash_all(const char *folder);
+/* Returns a hash of all names and fingerprints in the directory, or 0. */
+uint64_t files_hash_all(const char *root_path);
 
-/* Removes a private file or folder, as far as possible. Preserves errno. */
+/* Removes a private file or directory, as far as possible. Preserves errno. */
 void files_remove_all(const char *name);
 
 /* Appends the content of a file. */

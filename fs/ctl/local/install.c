@@ -26,7 +26,7 @@
 #include "fs/ctl/local/originals.h"
 #include "fs/ctl/local/replace.h"
 
-/* Names in the private folder. */
+/* Names in the private directory. */
 #define INSTALLED       "installed"
 #define PENDING         "pending"
 #define UNDO            "undo"
@@ -44,15 +44,15 @@ struct work {
     int place;
     int source;
     int returning;
-    char undo_folder[PATH_MAX];
+    char undo_dir[PATH_MAX];
     struct buffer list;     /* array of struct replacement */
     struct manifest strays; /* owns the paths in `list` that `manifest` lacks */
 };
 
-static bool fail(struct install *install, const char *folder, const char *path)
+static bool fail(struct install *install, const char *dir, const char *path)
 {
     install->error = errno;
-    (void)snprintf(install->failed, sizeof install->failed, "%s%s", folder, path);
+    (void)snprintf(install->failed, sizeof install->failed, "%s%s", dir, path);
     return false;
 }
 
@@ -74,12 +74,12 @@ static bool work_open(struct work *work, struct install *install, struct manifes
 {
     *work = (struct work){
         .install = install, .manifest = manifest, .place = -1, .source = -1, .returning = -1};
-    if (!workdir_path(install->workdir, UNDO, work->undo_folder)) {
+    if (!workdir_path(install->workdir, UNDO, work->undo_dir)) {
         return fail_in_workdir(install);
     }
     /* If one of these two is missing, its first use fails with EBADF. */
     work->returning = files_open_root(install->incoming.returning_dir);
-    work->source = files_open_root(source != NULL ? source : work->undo_folder);
+    work->source = files_open_root(source != NULL ? source : work->undo_dir);
     work->place = files_make_root(manifest->root, 0755) ? files_open_root(manifest->root) : -1;
     if (work->place < 0 && errno == ENOENT && lstat(manifest->root, &(struct stat){0}) == 0) {
         errno = ENOLINK;
@@ -208,8 +208,8 @@ static bool prepare(struct work *work, struct manifest_entry *entry)
         return true;
     }
     if (entry->before.type != 0 &&
-        !files_copy(work->place, entry->path, work->undo_folder, /* syncs */ true)) {
-        return fail(install, work->undo_folder, entry->path);
+        !files_copy(work->place, entry->path, work->undo_dir, /* syncs */ true)) {
+        return fail(install, work->undo_dir, entry->path);
     }
     if (!changes_log(&install->incoming, entry, copy, &install->notes)) {
         return fail(install, work->manifest->root, entry->path);
@@ -245,7 +245,7 @@ static bool plan_and_replace(struct work *work)
     struct manifest *plan = work->manifest;
     char file[PATH_MAX];
 
-    files_remove_all(work->undo_folder);
+    files_remove_all(work->undo_dir);
     bool is_done = make_plan(install, plan);
     for (size_t i = 0; is_done && i < plan->count; i++) {
         is_done = prepare(work, &plan->entries[i]);
@@ -514,7 +514,7 @@ bool install_undo(struct install *install)
     is_done = is_done && carry_out(&work);
     if (!is_done && install->error == EBADF) {
         errno = ENOENT;
-        (void)fail(install, work.undo_folder, "");
+        (void)fail(install, work.undo_dir, "");
     }
     work_close(&work);
     return is_done;

@@ -15,14 +15,14 @@
 /* The caller sets the first four fields and zeroes the rest. */
 struct install {
     struct workdir *workdir;
-    const char *place; /* the folder or file on the host; absolute, without a slash at the end */
+    const char *place; /* the directory or file on the host; absolute, without a slash at the end */
     const struct host_rules *rules;
     const char
         *store; /* NULL, except in a dry run: the agent's private directory, which is only read */
     /* The caller may set this. It gets the host's secrets that the results of templates have, as in mask.h. */
     struct omap *secrets;
 
-    /* The input of install_prepare: a folder with the new content. If the place is a file, this folder has its namesake. */
+    /* The input of install_prepare: a directory with the new content. If the place is a file, this directory has its namesake. */
     const char *source;
     bool is_file;
     struct manifest ignored; /* files in `source` that only stand for the host's own; sorted */
@@ -47,7 +47,7 @@ struct install {
 };
 
 /* Loads what an earlier watch has left, which may be an open transaction. `name` tells this watch from others that use
- * the same folder. */
+ * the same directory. */
 bool install_open(struct install *install, const char *name);
 
 /* Makes the source ready for its check, and for install_begin or install_show. Call this once for each version; `source` may

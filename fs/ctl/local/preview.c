@@ -110,17 +110,17 @@ static bool can_overlay(const char *place, const char *path, mode_t type)
            visit_mounts(full, type == S_IFDIR ? is_top : is_not_top);
 }
 
-static bool clone_from(const char *folder, const char *path, int copy)
+static bool clone_from(const char *dir, const char *path, int copy)
 {
-    int root = files_open_root(folder);
+    int root = files_open_root(dir);
 
     return root >= 0 && disk_close(root, files_clone(root, /* labels */ root, path, copy, path + 1,
                                                      /* syncs */ false));
 }
 
-/* Clones a file or an empty directory of `folder` into the copy. With a NULL folder, makes a mount point. Borrows the
+/* Clones a file or an empty directory of `dir` into the copy. With a NULL directory, makes a mount point. Borrows the
  * missing ancestors first. */
-static bool borrow(const struct borrowing *from, const char *folder, const char *path, mode_t type)
+static bool borrow(const struct borrowing *from, const char *dir, const char *path, mode_t type)
 {
     static const struct timespec zero[2];
     bool is_dir = type == S_IFDIR;
@@ -137,7 +137,7 @@ static bool borrow(const struct borrowing *from, const char *folder, const char 
         return false;
     }
     bool is_made = false;
-    if (folder == NULL) {
+    if (dir == NULL) {
         /* A directory is installed with these permissions if the check renders a file into it. */
         bool overlays = can_overlay(preview->install->place, path, type);
         is_made = manifest_add(&preview->mounted, path, overlays ? OWNED : OWNED_BY_HOST) != NULL &&
@@ -145,7 +145,7 @@ static bool borrow(const struct borrowing *from, const char *folder, const char 
                   (!is_dir || clone_from(preview->install->place, path, from->copy) ||
                    fchmodat(from->copy, path + 1, S_IRWXU, 0) == 0);
     } else {
-        is_made = clone_from(folder, path, from->copy);
+        is_made = clone_from(dir, path, from->copy);
     }
     return is_made && utimensat(from->copy, path + 1, zero, AT_SYMLINK_NOFOLLOW) == 0 &&
            files_fingerprint(from->copy, path, &entry->before);
@@ -166,7 +166,7 @@ static enum walk_step visit(void *arg, const char *path, const struct stat *stat
 {
     const struct borrowing *from = arg;
     struct install *install = from->preview->install;
-    const char *folder = install->place;
+    const char *dir = install->place;
 
     if (has_dir(from, path)) {
         return WALK_ON;
@@ -182,7 +182,7 @@ static enum walk_step visit(void *arg, const char *path, const struct stat *stat
     if (!copies && errno == ENOENT) {
         return WALK_SKIP;
     }
-    if (!borrow(from, copies ? folder : NULL, path, status->st_mode & S_IFMT)) {
+    if (!borrow(from, copies ? dir : NULL, path, status->st_mode & S_IFMT)) {
         return errno == ENOENT ? WALK_SKIP : WALK_FAIL;
     }
     return copies && has_dir(from, path) ? WALK_ON : WALK_SKIP;

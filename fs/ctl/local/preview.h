@@ -15,7 +15,7 @@
 /* The caller sets the first two fields and zeroes the rest. The copy has been through install_prepare. */
 struct preview {
     struct install *install;
-    const char *copy;         /* the private folder or file */
+    const char *copy;         /* the private directory or file */
     struct manifest borrowed; /* what was added to the copy */
     /* The part of it that has only a mount point there. An entry that is OWNED gets an overlay. */
     struct manifest mounted;

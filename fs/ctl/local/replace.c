@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * See replace.h. All new files are written and synced before the first name changes. So a full disk changes nothing, and
- * the folder is a mix of two states only during the renames.
+ * the directory is a mix of two states only during the renames.
  *
  * A new file waits below its deepest existing ancestor, which is on the right filesystem. It waits in a private directory,
  * because its future directory may be all that protects it.

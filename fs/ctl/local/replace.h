@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Replaces, creates and removes a list of files below a folder, durably.
+ * Replaces, creates and removes a list of files below a directory, durably.
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Creates and locks the private folder of a watch. See workdir.h. The lock also keeps systemd-tmpfiles away.
+ * Creates and locks the private directory of a watch. See workdir.h. The lock also keeps systemd-tmpfiles away.
  */
 #include "fs/ctl/local/workdir.h"
 
@@ -53,7 +53,7 @@ bool workdir_open(struct workdir *workdir, const char *state)
 
     *workdir = (struct workdir){.is_lasting = state != NULL, .fd = -1};
     if (state == NULL) {
-        return files_format(workdir->temporary, "%s", ctl_temporary_folder("/tmp"));
+        return files_format(workdir->temporary, "%s", ctl_temporary_dir("/tmp"));
     }
     if (!files_make_root(state, S_IRWXU) || realpath(state, real) == NULL ||
         !files_format(workdir->path, "%s/" WORKDIR_NAME, real) ||

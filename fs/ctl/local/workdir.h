@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The private folder of a watch. That is the folder of --state, or else a temporary one that ends with the watch.
+ * The private directory of a watch. That is the directory of --state, or else a temporary one that ends with the watch.
  */
 #pragma once
 
@@ -11,16 +11,16 @@
 
 struct workdir {
     bool is_lasting;
-    int fd;                   /* holds the lock; -1 while there is no folder */
+    int fd;                   /* holds the lock; -1 while there is no directory */
     char path[PATH_MAX];      /* absolute */
     char temporary[PATH_MAX]; /* where the copies for commands go */
 };
 
-/* `state` may be NULL. On failure, returns false and sets errno: EWOULDBLOCK if another watch uses the folder, EPERM if
+/* `state` may be NULL. On failure, returns false and sets errno: EWOULDBLOCK if another watch uses the directory, EPERM if
  * another user could write there. Call workdir_close in any case. */
 bool workdir_open(struct workdir *workdir, const char *state);
 
-/* Sets `out` to the path of a name in the folder. Creates the folder if it is missing, as after a cleanup of /tmp. On
+/* Sets `out` to the path of a name in the directory. Creates the directory if it is missing, as after a cleanup of /tmp. On
  * failure, returns false and sets errno. */
 bool workdir_path(struct workdir *workdir, const char *name, char out[static PATH_MAX]);
 

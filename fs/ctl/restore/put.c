@@ -29,7 +29,7 @@ struct place {
 
 /* A local node and the current node with its path. */
 struct pair {
-    struct subtree_node local;  /* the attributes and the ACL (owned) as folder_read gave them */
+    struct subtree_node local; /* the attributes and the ACL (owned) as local_tree_read gave them */
     struct subtree_node *today; /* NULL if there is no such node, or none of the same type */
     bool has_same_data;
     struct place inside; /* for a directory */
@@ -38,8 +38,8 @@ struct pair {
 struct put {
     struct ctl *ctl;
     struct put_options options;
-    struct folder folder;
-    struct pair *pairs; /* one for each node of the folder */
+    struct local_tree local;
+    struct pair *pairs; /* one for each node of the directory */
     struct subtree today;
     struct plan plan;
     struct put_modes modes;
@@ -63,10 +63,10 @@ static enum err take_chunk(void *arg, size_t item, enum err err, const Wire__Ans
     struct put *put = arg;
     struct pair *pair = &put->pairs[item / CHUNKS_MAX];
 
-    /* After a local error, the folder must keep the path of that file. */
-    if (err == ERR_OK && pair->has_same_data && put->folder.why == NULL) {
-        err = folder_chunk(&put->folder, &put->folder.subtree.nodes[item / CHUNKS_MAX],
-                           item % CHUNKS_MAX, &put->chunk);
+    /* After a local error, the directory must keep the path of that file. */
+    if (err == ERR_OK && pair->has_same_data && put->local.why == NULL) {
+        err = local_tree_chunk(&put->local, &put->local.subtree.nodes[item / CHUNKS_MAX],
+                               item % CHUNKS_MAX, &put->chunk);
         pair->has_same_data =
             err == ERR_OK && answer->attr != NULL &&
             answer->attr->mzxid == pair->today->attr.mzxid &&
@@ -80,7 +80,7 @@ static enum err take_chunk(void *arg, size_t item, enum err err, const Wire__Ans
 /* Fills in a pair. If the data might be equal, sends the reads that compare it. */
 static void compare(struct put *put, struct pipeline *pipeline, size_t index)
 {
-    struct subtree_node *node = &put->folder.subtree.nodes[index];
+    struct subtree_node *node = &put->local.subtree.nodes[index];
     struct pair *pair = &put->pairs[index];
     size_t found = subtree_find(&put->today, node->path);
     struct subtree_node *today = found != SUBTREE_NONE ? &put->today.nodes[found] : NULL;
@@ -160,7 +160,7 @@ static void choose_permissions(const struct put *put, const struct pair *pair,
     if (local->kind != WIRE__KIND__KIND_SYMLINK) {
         put_modes_limit(&put->modes, is_dir, old, out);
         permissions_merge(out, old, place->default_acl);
-        put_modes_hide(&put->modes, put->folder.subtree.nodes[pair - put->pairs].path, is_dir, out);
+        put_modes_hide(&put->modes, put->local.subtree.nodes[pair - put->pairs].path, is_dir, out);
     }
     if (put->options.keeps_owners) {
         keep_owners(user, place, old, out);
@@ -216,7 +216,7 @@ static void adopt(const struct put *put, const struct pair *pair, struct subtree
 static enum err prepare(struct put *put, size_t index)
 {
     const struct restore_user *user = &put->plan.user;
-    struct subtree_node *node = &put->folder.subtree.nodes[index];
+    struct subtree_node *node = &put->local.subtree.nodes[index];
     struct pair *pair = &put->pairs[index];
     struct subtree_node *today = pair->today;
     const struct place place =
@@ -248,7 +248,7 @@ static enum err prepare(struct put *put, size_t index)
 
 static enum err compare_all(struct put *put)
 {
-    struct subtree *local = &put->folder.subtree;
+    struct subtree *local = &put->local.subtree;
     struct pipeline pipeline = {.ctl = put->ctl, .take = take_chunk, .arg = put};
 
     for (size_t i = 0; i < local->count; i++) {
@@ -267,7 +267,7 @@ static enum err compare_all(struct put *put)
 /* Refuses a local file that is larger than the replica allows. */
 static enum ctl_exit check_sizes(struct put *put)
 {
-    struct subtree *local = &put->folder.subtree;
+    struct subtree *local = &put->local.subtree;
     struct client_status status;
 
     client_status(put->ctl->client, &status);
@@ -340,7 +340,7 @@ static bool has_children(const struct subtree *subtree, size_t index)
 /* The artifacts of a pipeline often lack empty directories. */
 static bool is_empty_or_absent(const struct put *put, const char *path)
 {
-    const struct subtree *local = &put->folder.subtree;
+    const struct subtree *local = &put->local.subtree;
     size_t index = subtree_find(local, path);
 
     return index == SUBTREE_NONE || (put->pairs[index].local.attr.kind == WIRE__KIND__KIND_DIR &&
@@ -360,7 +360,7 @@ static enum ctl_exit check_submodules(const struct put *put)
         if (!has_children(&put->today, i) || !is_empty_or_absent(put, path)) {
             continue;
         }
-        (void)snprintf(dir, sizeof dir, "%s%s", put->folder.real_top, path);
+        (void)snprintf(dir, sizeof dir, "%s%s", put->local.real_top, path);
         if (submodule_is_missing(dir)) {
             return ctl_fail_because(
                 put->ctl, put->options.to, ERR_INVALID,
@@ -402,7 +402,7 @@ static enum err compare_and_send(struct put *put, const struct plan *empty,
         }
         if (check_target(put) != CTL_OK || check_submodules(put) != CTL_OK ||
             (put->options.guard != NULL &&
-             !put->options.guard(put->options.arg, &put->folder.subtree, &put->today))) {
+             !put->options.guard(put->options.arg, &put->local.subtree, &put->today))) {
             return ERR_INVALID;
         }
         err = make_and_send(put, options);
@@ -420,8 +420,8 @@ static enum err compare_and_send(struct put *put, const struct plan *empty,
 
 static enum err read_local(struct put *put)
 {
-    struct subtree *local = &put->folder.subtree;
-    enum err err = folder_read(&put->folder);
+    struct subtree *local = &put->local.subtree;
+    enum err err = local_tree_read(&put->local);
 
     if (err != ERR_OK) {
         return err;
@@ -462,18 +462,18 @@ bool put_open(struct ctl *ctl, const struct put_options *options, struct put **o
     *put = (struct put){
         .ctl = ctl,
         .options = *options,
-        .folder = {.subtree = {.ctl = ctl, .top = options->local, .excludes = options->excludes},
-                   .skips_version_control = options->is_deploy,
-                   .key_file = ctl->key_file},
-        .modes = {.local = &put->folder.subtree,
+        .local = {.subtree = {.ctl = ctl, .top = options->local, .excludes = options->excludes},
+                  .skips_version_control = options->is_deploy,
+                  .key_file = ctl->key_file},
+        .modes = {.local = &put->local.subtree,
                   .privates = options->privates,
                   .is_copied = options->copies_modes,
                   .is_from_git = options->is_deploy && put_modes_is_work_tree(options->local)}};
     warn_of_empty_pattern(options->excludes);
-    const struct subtree *local = &put->folder.subtree;
+    const struct subtree *local = &put->local.subtree;
     enum err err = read_local(put);
     if (err == ERR_IO) {
-        (void)ctl_fail_because(ctl, (const char *)local->path.data, err, "%s", put->folder.why);
+        (void)ctl_fail_because(ctl, (const char *)local->path.data, err, "%s", put->local.why);
     } else if (err != ERR_OK) {
         (void)subtree_fail(local, err);
     }
@@ -486,13 +486,13 @@ void put_close(struct put *put)
         return;
     }
     plan_done(&put->plan);
-    for (size_t i = 0; put->pairs != NULL && i < put->folder.subtree.count; i++) {
+    for (size_t i = 0; put->pairs != NULL && i < put->local.subtree.count; i++) {
         buffer_done(&put->pairs[i].local.acl);
     }
     put_modes_clear(&put->modes);
     buffer_done(&put->above_acl);
     subtree_done(&put->today);
-    folder_done(&put->folder);
+    local_tree_done(&put->local);
     buffer_done(&put->chunk);
     free(put->pairs);
     free(put);
@@ -507,9 +507,9 @@ enum err put_send(struct put *put, const struct plan_options *options, Wire__Che
                   uint64_t *out_zxid)
 {
     struct ctl *ctl = put->ctl;
-    struct plan empty = {.past = &put->folder.subtree,
+    struct plan empty = {.past = &put->local.subtree,
                          .today = &put->today,
-                         .folder = &put->folder,
+                         .local = &put->local,
                          .condition = condition,
                          .failed = SUBTREE_NONE};
     enum err err = plan_prepare(&empty, ctl);
@@ -527,7 +527,7 @@ enum err put_send(struct put *put, const struct plan_options *options, Wire__Che
                                   .top = (const char *)ctl->path.data,
                                   .marks_unrecorded = true,
                                   .reads_acls = true,
-                                  .local = put->options.is_deploy ? NULL : &put->folder.subtree,
+                                  .local = put->options.is_deploy ? NULL : &put->local.subtree,
                                   .keeps_others = !put->options.deletes,
                                   .excludes = put->options.excludes};
     err = compare_and_send(put, &empty, options);

@@ -13,7 +13,7 @@ struct put_options {
     const char *const *excludes; /* as subtree.excludes */
     bool deletes;                /* remove what `local` lacks */
     bool keeps_owners; /* nodes keep their owners, and new ones get those of their directory */
-    /* Leave out the folders of version control systems, and change no directory with its own history setting, because a
+    /* Leave out the directories of version control systems, and change no directory with its own history setting, because a
      * pin would not hold that change back. Choose the modes and warn as put_modes.h says. */
     bool is_deploy;
     bool allows_empty;           /* a deploy may empty a submodule that is not checked out */

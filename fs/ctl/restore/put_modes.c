@@ -21,21 +21,21 @@
 
 bool put_modes_is_work_tree(const char *path)
 {
-    char *folder = realpath(path, NULL);
+    char *local = realpath(path, NULL);
     struct buffer name = {0};
     struct stat status;
     bool is_found = false;
 
-    for (char *end = folder != NULL ? strchr(folder, '\0') : NULL; end != NULL && !is_found;
-         end = strrchr(folder, '/')) {
+    for (char *end = local != NULL ? strchr(local, '\0') : NULL; end != NULL && !is_found;
+         end = strrchr(local, '/')) {
         *end = '\0';
         buffer_clear(&name);
         /* In a submodule or a second work tree, .git is a file. Without memory, take the safe side. */
-        is_found = buffer_printf(&name, "%s/.git", folder) != ERR_OK ||
+        is_found = buffer_printf(&name, "%s/.git", local) != ERR_OK ||
                    lstat((const char *)name.data, &status) == 0;
     }
     buffer_done(&name);
-    free(folder);
+    free(local);
     return is_found;
 }
 
@@ -112,7 +112,7 @@ static void examine_mode(struct put_modes *modes, const char *path, bool is_dir,
     }
 }
 
-/* The owner of the whole folder says only who has made it. */
+/* The owner of the whole directory says only who has made it. */
 static void examine_owners(struct put_modes *modes, const char *path, const Wire__Attr *local,
                            const struct permissions *wanted)
 {

@@ -29,7 +29,7 @@ struct put_modes {
     struct buffer warnings; /* one a line */
 };
 
-/* True if the local file or folder is in a work tree of git. */
+/* True if the local file or directory is in a work tree of git. */
 bool put_modes_is_work_tree(const char *path);
 
 /* Call these two for each node, before and after its permissions are merged with the ACLs of the tree. `permissions` begin as the

@@ -69,7 +69,7 @@ static void add_setattr(const struct content *content, Wire__SetattrOp *op)
 /* True if the replicas recreate a past node themselves (CreateOp.from). */
 static bool copies_nodes(const struct plan *plan)
 {
-    return !plan->is_old && plan->folder == NULL;
+    return !plan->is_old && plan->local == NULL;
 }
 
 /* Sets `path` to the node's path in the past, and returns its address. */
@@ -106,9 +106,9 @@ static struct source choose_source(struct plan *plan, size_t index, bool may_upl
         return source;
     }
     plan->carried_bytes += bytes;
-    if (plan->folder != NULL && bytes != 0) {
+    if (plan->local != NULL && bytes != 0) {
         (void)uv_run(&plan->today->ctl->loop, UV_RUN_NOWAIT); /* keeps the session alive */
-        (void)plan_check(plan, index, folder_chunk(plan->folder, past, 0, &source.bytes));
+        (void)plan_check(plan, index, local_tree_chunk(plan->local, past, 0, &source.bytes));
     }
     return source;
 }
@@ -118,7 +118,7 @@ static struct source choose_source(struct plan *plan, size_t index, bool may_upl
 /* True if the operation that creates the node also gives it its data. A new directory cannot take an upload. */
 static bool is_created_with_data(const struct plan *plan, const struct subtree_node *past)
 {
-    return copies_nodes(plan) || (plan->folder != NULL && past->attr.kind != WIRE__KIND__KIND_DIR);
+    return copies_nodes(plan) || (plan->local != NULL && past->attr.kind != WIRE__KIND__KIND_DIR);
 }
 
 /* Predicts the owner and mode that the replicas will assign to a new node. Stores both in the plan's model. */
@@ -236,7 +236,7 @@ static bool has_past_data(const struct content *content)
     if (bytes == 0 || subtree_is_same_version(content->past, content->today)) {
         return true;
     }
-    if (plan->folder != NULL) {
+    if (plan->local != NULL) {
         return false; /* `put` has compared the data already. */
     }
     enum err err = subtree_data(plan->past, content->past, &old);
@@ -261,7 +261,7 @@ static void restore_data(struct content *content)
     }
     plan_permit(plan, content->index, S_IWUSR);
     struct source source = choose_source(plan, content->index, /* may_upload */ true);
-    bool is_copied = attr->data_bytes != 0 && source.chunks == 0 && plan->folder == NULL;
+    bool is_copied = attr->data_bytes != 0 && source.chunks == 0 && plan->local == NULL;
     Wire__Address at = address_of(content);
     Wire__Address from = past_address(plan, content->index, &path);
     plan_add(plan, content->index,
@@ -270,7 +270,7 @@ static void restore_data(struct content *content)
                   .append = wire_bytes(source.bytes.data, source.bytes.len),
                   .upload = source.chunks != 0 ? content->past->upload : 0,
                   .upload_parts = source.chunks, .null_data = attr->null_data,
-                  .same_face = plan->folder != NULL, .if_version = !is_new(content),
+                  .same_face = plan->local != NULL, .if_version = !is_new(content),
                   .version = is_new(content) ? 0 : content->today->attr.version));
     buffer_done(&source.bytes);
     buffer_done(&path);
@@ -372,7 +372,7 @@ static void restore_owner(struct content *content)
         plan_describe(content->plan, content->index, "owner %u:%u -> %u:%u",
                       content->today->attr.uid, content->today->attr.gid, node->uid, node->gid);
     }
-    if (content->plan->folder == NULL && (node->uid != attr->uid || node->gid != attr->gid)) {
+    if (content->plan->local == NULL && (node->uid != attr->uid || node->gid != attr->gid)) {
         plan_describe(content->plan, content->index, "only root can restore the owner %u:%u",
                       attr->uid, attr->gid);
     }
@@ -501,7 +501,7 @@ static void restore_xattrs(const struct content *content)
     Wire__Answer *past = NULL;
     Wire__Answer *today = NULL;
 
-    if (plan->folder != NULL) {
+    if (plan->local != NULL) {
         keep_xattrs(content);
         return;
     }
@@ -603,7 +603,7 @@ static void restore_lifetime(const struct content *content)
 {
     Wire__Lifetime lifetime = wire_lifetime(&content->past->attr);
 
-    if (!subtree_is_dir(content->past) || content->plan->folder != NULL ||
+    if (!subtree_is_dir(content->past) || content->plan->local != NULL ||
         (is_new(content) ? !content->plan->is_old
                          : lifetime == wire_lifetime(&content->today->attr))) {
         return;

@@ -186,7 +186,7 @@ static void mark_switched(struct plan *plan)
 /* True if the plan has yet to rename a new node over this current node. */
 static bool awaits_successor(const struct plan *plan, size_t index)
 {
-    return ((plan->folder != NULL && plan->today->nodes[index].is_replaced) ||
+    return ((plan->local != NULL && plan->today->nodes[index].is_replaced) ||
             plan->nodes[index].is_switched) &&
            !plan->nodes[index].is_removed;
 }
@@ -254,7 +254,7 @@ static void finish_unneeded(struct plan *plan, size_t index)
     if (!today->is_unrecorded) {
         plan_describe(plan, index, "stays: it contains nodes that %sthe history does not cover",
                       subtree_has_excludes(plan->today) ? "are excluded, or that " : "");
-    } else if (plan->folder != NULL && !plan->today->keeps_others && today->attr.owner == 0 &&
+    } else if (plan->local != NULL && !plan->today->keeps_others && today->attr.owner == 0 &&
                !subtree_excludes(plan->today, today->path, subtree_is_dir(today))) {
         plan_describe(plan, index, "stays: it has its own history setting");
     }
@@ -358,7 +358,7 @@ static void place(struct plan *plan, size_t past)
         return; /* The parent directory is not restored, so skip this name too. */
     }
     size_t occupant = find_occupant(plan, past, parent);
-    if (plan->matches[past].is_skipped && plan->folder != NULL) {
+    if (plan->matches[past].is_skipped && plan->local != NULL) {
         (void)plan_check(plan, occupant, ERR_NOT_EMPTY);
         return;
     }
@@ -424,7 +424,7 @@ static void prepend_checks(struct plan *plan)
     struct buffer packed = plan->packed;
     struct buffer subjects = plan->subjects;
     bool guards_kept =
-        plan->folder != NULL && plan->today->count + subjects.len / 8 < MULTI_PARTS_LIMIT;
+        plan->local != NULL && plan->today->count + subjects.len / 8 < MULTI_PARTS_LIMIT;
 
     plan->packed = (struct buffer){0};
     plan->subjects = (struct buffer){0};
@@ -470,7 +470,7 @@ enum err plan_make_smaller(struct plan *plan)
 {
     const struct plan empty = {.past = plan->past,
                                .today = plan->today,
-                               .folder = plan->folder,
+                               .local = plan->local,
                                .condition = plan->condition,
                                .user = plan->user,
                                .is_old = plan->is_old,

@@ -13,7 +13,7 @@
 #pragma once
 
 #include "fs/ctl/core/node.h"
-#include "fs/ctl/restore/folder.h"
+#include "fs/ctl/restore/local_tree.h"
 #include "fs/ctl/restore/restore_match.h"
 
 /* One name in the plan's model of the subtree. The model begins with the current nodes, at the same indexes as in
@@ -45,7 +45,7 @@ typedef bool plan_guard(void *arg, const struct subtree *wanted, const struct su
 struct plan {
     struct subtree *past; /* if it is empty, the plan removes `today` */
     struct subtree *today;
-    struct folder *folder; /* for `put`: the folder whose subtree is `past`; else NULL */
+    struct local_tree *local; /* for `put`: the directory whose subtree is `past`; else NULL */
     /* If not NULL, the transaction begins with this check. A plan without changes has no transaction. */
     Wire__CheckOp *condition;
     struct restore_user user;

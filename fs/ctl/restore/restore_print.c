@@ -135,7 +135,7 @@ static const char *cause_of(const struct plan *plan, enum err err)
                      "would lose "
                      "all earlier versions: raise quorumctl history --bytes, or use --force";
     }
-    if (plan->err == ERR_NOT_EMPTY && plan->folder == NULL) {
+    if (plan->err == ERR_NOT_EMPTY && plan->local == NULL) {
         return "is in the way of a restored node, and contains nodes that the history does not "
                "cover: move it away";
     }
@@ -151,7 +151,7 @@ static const char *cause_of(const struct plan *plan, enum err err)
 
 enum ctl_exit plan_fail(const struct plan *plan, const char *argument, enum err err)
 {
-    const struct folder *folder = plan->folder;
+    const struct local_tree *local = plan->local;
     const struct ctl *ctl = plan->today->ctl;
     const char *why = cause_of(plan, err);
     struct buffer path = {0};
@@ -159,9 +159,9 @@ enum ctl_exit plan_fail(const struct plan *plan, const char *argument, enum err 
     if (plan_is_overruled(err)) {
         return CTL_FAILED;
     }
-    if (err == ERR_IO && folder != NULL && folder->why != NULL) {
-        argument = (const char *)folder->subtree.path.data;
-        why = folder->why;
+    if (err == ERR_IO && local != NULL && local->why != NULL) {
+        argument = (const char *)local->subtree.path.data;
+        why = local->why;
     } else if (plan->failed != SUBTREE_NONE &&
                subtree_join(plan->today->top, plan_path(plan, plan->failed), &path) == ERR_OK) {
         argument = (const char *)path.data;
@@ -169,7 +169,7 @@ enum ctl_exit plan_fail(const struct plan *plan, const char *argument, enum err 
         return ctl_fail(ctl, argument, err); /* The outcome might be unknown. */
     }
     enum ctl_exit code = ctl_fail_because(ctl, argument, err, "%s; nothing was %s", why,
-                                          folder != NULL ? "changed" : "restored");
+                                          local != NULL ? "changed" : "restored");
     buffer_done(&path);
     return code;
 }

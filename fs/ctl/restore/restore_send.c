@@ -143,10 +143,10 @@ static enum err add_chunk(struct upload *upload, size_t index, uint32_t number)
     size_t bytes =
         MIN(past->attr.data_bytes - (uint64_t)number * DATA_CHUNK_BYTES, DATA_CHUNK_BYTES);
     Wire__Part *part = PART(CHUNK, Chunk, chunk, .upload = past->upload, .number = number);
-    enum err err = plan->folder != NULL ? folder_chunk(plan->folder, past, number, scratch)
-                                        : subtree_join(plan->past->top, past->path, scratch);
+    enum err err = plan->local != NULL ? local_tree_chunk(plan->local, past, number, scratch)
+                                       : subtree_join(plan->past->top, past->path, scratch);
 
-    if (err == ERR_OK && plan->folder == NULL) {
+    if (err == ERR_OK && plan->local == NULL) {
         part->chunk->from = AT_PAST(scratch->data, scratch->len, plan->past->zxid);
         return add_part(upload, index, part, bytes);
     }

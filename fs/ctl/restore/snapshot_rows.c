@@ -217,12 +217,12 @@ static void remove_nothing(void *context, const void *key, size_t key_len)
 static enum err load(struct saved *saved, const char *path, void (*each_mib)(void *arg), void *arg,
                      struct buffer *error)
 {
-    const char *folder = ctl_temporary_folder("/var/tmp");
-    int fd = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    const char *local = ctl_temporary_dir("/var/tmp");
+    int fd = open(local, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     struct kv kv = {.context = saved, .put = put};
 
     if (fd < 0) {
-        (void)buffer_printf(error, "cannot create a temporary file in %s (TMPDIR): %s", folder,
+        (void)buffer_printf(error, "cannot create a temporary file in %s (TMPDIR): %s", local,
                             strerror(errno));
         return ERR_IO;
     }
@@ -234,7 +234,7 @@ static enum err load(struct saved *saved, const char *path, void (*each_mib)(voi
     }
     err = saved->err == ERR_OK && fflush(saved->file) != 0 ? err_from_errno(errno) : saved->err;
     if (err != ERR_OK && err != ERR_MEMORY) {
-        (void)buffer_printf(error, "cannot unpack the snapshot in %s (TMPDIR): %s", folder,
+        (void)buffer_printf(error, "cannot unpack the snapshot in %s (TMPDIR): %s", local,
                             err_text(err));
     }
     if (err != ERR_OK) {

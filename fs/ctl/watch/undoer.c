@@ -18,7 +18,7 @@ void undoer_offer(bool is_offered, struct buffer *out_name)
     int file = -1;
 
     if (is_offered &&
-        buffer_printf(out_name, "%s/quorumctl-XXXXXX", ctl_temporary_folder("/tmp")) == ERR_OK) {
+        buffer_printf(out_name, "%s/quorumctl-XXXXXX", ctl_temporary_dir("/tmp")) == ERR_OK) {
         file = mkostemp((char *)out_name->data, O_CLOEXEC);
     }
     if (file < 0) {

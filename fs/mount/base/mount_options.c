@@ -459,11 +459,10 @@ static enum err check_key_file(struct mount_options *out, struct buffer *error)
         return REFUSE(error, "key must be the path of a file, without commas, not '%s'",
                       out->key_file);
     }
-    char *folder = out->key_file[0] != '/' ? getcwd(NULL, 0) : NULL;
+    char *dir = out->key_file[0] != '/' ? getcwd(NULL, 0) : NULL;
     /* If getcwd has failed, the error is reported when the file is read. */
-    enum err err =
-        folder != NULL ? set_string(&out->key_file, "%s/%s", folder, out->key_file) : ERR_OK;
-    free(folder);
+    enum err err = dir != NULL ? set_string(&out->key_file, "%s/%s", dir, out->key_file) : ERR_OK;
+    free(dir);
     return err;
 }
 

@@ -49,7 +49,7 @@
 #define ANCESTORS_MAX     64u
 #define DESCRIPTORS_MAX   256u /* maximum per scan, which blocks the event loop */
 
-/* Without pidfds, the folder /proc/PID stands for the process. It never refers to a later process with the same pid
+/* Without pidfds, the directory /proc/PID stands for the process. It never refers to a later process with the same pid
  * either, but it cannot be polled. */
 static int pidfd_open(pid_t pid)
 {
@@ -380,20 +380,20 @@ static void scan_process(struct scan *scan, pid_t tgid)
 {
     char path[64];
     (void)snprintf(path, sizeof path, "/proc/%d/fdinfo", (int)tgid);
-    DIR *folder = opendir(path);
-    if (folder == NULL) {
+    DIR *dir = opendir(path);
+    if (dir == NULL) {
         scan->count.is_partial |= errno != ENOENT;
         return;
     }
     size_t count = 0;
     const struct dirent *entry = NULL;
-    while (scan->examined < DESCRIPTORS_MAX && (entry = readdir(folder)) != NULL) {
+    while (scan->examined < DESCRIPTORS_MAX && (entry = readdir(dir)) != NULL) {
         if (entry->d_name[0] != '.') {
             scan->examined++;
             count += matches(tgid, entry->d_name, &scan->filter) ? 1 : 0;
         }
     }
-    (void)closedir(folder);
+    (void)closedir(dir);
     scan->count.most = MAX(scan->count.most, count);
     scan->count.is_partial |= scan->examined == DESCRIPTORS_MAX;
 }
@@ -423,17 +423,17 @@ static void scan_family(void *arg)
     char path[64];
     scan_process(scan, scan->tgid);
     (void)snprintf(path, sizeof path, "/proc/%d/task", (int)scan->tgid);
-    DIR *folder = opendir(path);
-    if (folder == NULL) {
+    DIR *dir = opendir(path);
+    if (dir == NULL) {
         return;
     }
     const struct dirent *entry = NULL;
-    while (scan->examined < DESCRIPTORS_MAX && (entry = readdir(folder)) != NULL) {
+    while (scan->examined < DESCRIPTORS_MAX && (entry = readdir(dir)) != NULL) {
         if (entry->d_name[0] != '.') {
             scan_children(scan, entry->d_name);
         }
     }
-    (void)closedir(folder);
+    (void)closedir(dir);
 }
 
 static struct descriptor_count run_scan(void (*run)(void *scan), pid_t tgid,
@@ -564,8 +564,8 @@ static void find_zombie(void *arg)
                     number_after(status, "\nThreads:", 10) == 1;
 }
 
-/* Like process_is_gone, for a folder of /proc. */
-static bool is_folder_gone(const struct process *process)
+/* Like process_is_gone, for a directory of /proc. */
+static bool is_dir_gone(const struct process *process)
 {
     char byte = 0;
     /* A thread loses its namespaces when it exits. This look takes no reference, so it needs no helper thread. */
@@ -584,7 +584,7 @@ bool process_is_gone(const struct process *process)
         return false;
     }
     if (!probe_has_pidfds()) {
-        return is_folder_gone(process);
+        return is_dir_gone(process);
     }
     struct pollfd poll_fd = {.fd = process->pidfd, .events = POLLIN};
     return poll(&poll_fd, 1, 0) == 1 && (poll_fd.revents & POLLIN) != 0;

@@ -25,7 +25,7 @@ struct own_file {
 };
 
 static const struct own_file files[] = {
-    {.name = "", .mode = S_IFDIR | 0555}, /* the folder */
+    {.name = "", .mode = S_IFDIR | 0555}, /* the directory */
     {.name = "status", .mode = S_IFREG | 0444, .text = status_text},
     {.name = "metrics", .mode = S_IFREG | 0444, .text = metrics_text},
     {.name = "members", .mode = S_IFREG | 0444, .text = members_text},
@@ -66,7 +66,7 @@ static fuse_ino_t nodeid_of(const struct own_file *file, uint64_t number)
     return OWN_NODEID | number << INDEX_BITS | (fuse_ino_t)(file - files);
 }
 
-fuse_ino_t own_folder(uint64_t number)
+fuse_ino_t own_dir(uint64_t number)
 {
     return nodeid_of(&files[0], number & NUMBER_MAX);
 }

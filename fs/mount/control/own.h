@@ -27,7 +27,7 @@ extern const struct fuse_lowlevel_ops own_files;
 uint64_t own_number(fuse_ino_t nodeid);
 
 /* Returns the nodeid of an empty stand-in directory that `number` identifies (inject.h). `number` must not be 0. */
-fuse_ino_t own_folder(uint64_t number);
+fuse_ino_t own_dir(uint64_t number);
 
 /* Replies to the LOOKUP of RELAY_NAME in a directory of the tree. */
 void own_lookup_relay(fuse_req_t req, fuse_ino_t parent);

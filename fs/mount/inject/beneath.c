@@ -24,10 +24,10 @@ struct proc_path {
     char text[48];
 };
 
-static struct proc_path proc_path(const char *folder, int fd)
+static struct proc_path proc_path(const char *dir, int fd)
 {
     struct proc_path path;
-    (void)snprintf(path.text, sizeof path.text, "/proc/self/%s/%d", folder, fd);
+    (void)snprintf(path.text, sizeof path.text, "/proc/self/%s/%d", dir, fd);
     return path;
 }
 

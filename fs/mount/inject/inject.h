@@ -46,7 +46,7 @@ struct inject_op {
     struct handover_position position; /* just before the change */
     uint64_t ticket; /* the operation waits for the invalidations up to this number */
     /* If not 0, the worker does not move `node`. It moves an empty stand-in directory with this number instead
-     * (own_folder). A stand-in is used if the kernel does not reference `node`. Moving the real directory would make
+     * (own_dir). A stand-in is used if the kernel does not reference `node`. Moving the real directory would make
      * the kernel reference it. A program that looks up the new name during the move would then get ESTALE. */
     uint64_t stand_in;
     const struct inject_order *order; /* the order sent to a worker; NULL until then */

@@ -22,7 +22,7 @@
 #define INJECT_PARKING_NAME ".quorumfs?parked"
 
 enum inject_kind {
-    INJECT_GREETING, /* a lookup in the mount's own folder that reveals the worker's pid */
+    INJECT_GREETING, /* a lookup in the mount's own directory that reveals the worker's pid */
     INJECT_WRITE,    /* MODIFY, between an open and a close if possible */
     INJECT_ATTR,     /* ATTRIB */
     INJECT_TOUCH,    /* ATTRIB, between an open for writing and its close */

@@ -92,23 +92,23 @@ struct saved_node {
     int64_t ctime_ns;
     bool has_xattrs;
     struct content *content; /* one reference, or NULL */
-    struct buffer parts;     /* struct folder_range: where the content of each part is */
+    struct buffer parts;     /* struct mirror_dir_range: where the content of each part is */
 };
 
 struct writer {
     struct copy_file *file;
-    struct folder_change *change;
+    struct mirror_dir_change *change;
     struct buffer part; /* the frames of the part that is being built */
 };
 
 static size_t part_count(const struct saved_node *saved)
 {
-    return saved->parts.len / sizeof(struct folder_range);
+    return saved->parts.len / sizeof(struct mirror_dir_range);
 }
 
-static struct folder_range *part_at(const struct saved_node *saved, size_t number)
+static struct mirror_dir_range *part_at(const struct saved_node *saved, size_t number)
 {
-    return (struct folder_range *)(void *)saved->parts.data + number;
+    return (struct mirror_dir_range *)(void *)saved->parts.data + number;
 }
 
 static void saved_free(struct copy_file *file, struct saved_node *saved)
@@ -144,7 +144,7 @@ static struct saved_node *saved_of(struct copy_file *file, uint64_t ino)
     return saved;
 }
 
-static enum err erase(struct writer *writer, const struct folder_range *range)
+static enum err erase(struct writer *writer, const struct mirror_dir_range *range)
 {
     writer->file->obsolete_bytes += range->len;
     return buffer_append(&writer->change->erased, range, sizeof *range);
@@ -156,7 +156,7 @@ static enum err erase_from(struct writer *writer, struct saved_node *saved, size
     enum err err = ERR_OK;
     while (part_count(saved) > number && err == ERR_OK) {
         err = erase(writer, part_at(saved, part_count(saved) - 1));
-        saved->parts.len -= sizeof(struct folder_range);
+        saved->parts.len -= sizeof(struct mirror_dir_range);
     }
     return err;
 }
@@ -169,7 +169,7 @@ static enum err end_part(struct writer *writer, struct saved_node *saved, size_t
                                   .number = (uint32_t)number, .bytes = writer->part.len);
     size_t start = out->len;
     enum err err = wire_frame(&RECORD(PART, .part = part)->base, NULL, 0, out);
-    const struct folder_range range = {writer->file->bytes + out->len, writer->part.len};
+    const struct mirror_dir_range range = {writer->file->bytes + out->len, writer->part.len};
     if (err == ERR_OK && number < part_count(saved)) {
         writer->file->obsolete_bytes += out->len - start;
         err = erase(writer, part_at(saved, number));
@@ -303,7 +303,7 @@ static enum err write_nodes(struct writer *writer, const struct copy *copy)
 }
 
 enum err copy_file_encode(struct copy_file *file, struct copy *copy, const Wire__MirrorHead *head,
-                          int64_t time_ns, struct folder_change *out)
+                          int64_t time_ns, struct mirror_dir_change *out)
 {
     struct writer writer = {.file = file, .change = out};
     enum err err = copy_file_find_public(file, copy);

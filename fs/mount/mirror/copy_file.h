@@ -15,7 +15,7 @@
 #pragma once
 
 #include "fs/mount/mirror/copy.h"
-#include "fs/mount/mirror/folder.h"
+#include "fs/mount/mirror/mirror_dir.h"
 
 #define COPY_FILE_FORMAT 2u
 
@@ -30,11 +30,11 @@ struct copy_file {
 
 void copy_file_done(struct copy_file *file);
 
-/* Fills in the change that brings the file up to date. *out must be zeroed; the caller frees it with folder_change_done.
+/* Fills in the change that brings the file up to date. *out must be zeroed; the caller frees it with mirror_dir_change_done.
  * If the change is not made, the caller must set file->bytes to 0. Fails with ERR_BUSY if the copy lacks names, or the
  * ACL of a directory that might be public, and with ERR_MEMORY. */
 enum err copy_file_encode(struct copy_file *file, struct copy *copy, const Wire__MirrorHead *head,
-                          int64_t time_ns, struct folder_change *out);
+                          int64_t time_ns, struct mirror_dir_change *out);
 
 /* Sets is_public of all nodes. A node is public if every user of the host can read it under at least one of its names.
  * Fails as copy_file_encode does. */

@@ -35,7 +35,7 @@ enum err saver_init(struct saver *saver, struct mount *mount, const char *key, b
     if (saver->subtree == NULL) {
         return ERR_MEMORY;
     }
-    return folder_open(options->mirror, options->mountpoint, is_required, &saver->folder, error);
+    return mirror_dir_open(options->mirror, options->mountpoint, is_required, &saver->dir, error);
 }
 
 /* ---- loading ---- */
@@ -88,7 +88,7 @@ struct copy *saver_load(struct saver *saver)
 {
     struct buffer bytes = {0};
     struct copy_loaded loaded = {0};
-    int read_errno = folder_load(saver->folder, &bytes);
+    int read_errno = mirror_dir_load(saver->dir, &bytes);
     enum err err = read_errno == 0 ? copy_file_decode(bytes.data, bytes.len, &loaded) : ERR_IO;
     const char *reason = read_errno != 0 ? strerror(read_errno)
                          : err != ERR_OK ? err_text(err)
@@ -145,10 +145,10 @@ static void note_outcome(struct saver *saver, int write_errno)
 static void end_save(struct saver *saver, bool waits)
 {
     int write_errno = 0;
-    if (folder_write_ended(saver->folder, waits, &write_errno)) {
+    if (mirror_dir_write_ended(saver->dir, waits, &write_errno)) {
         note_outcome(saver, write_errno);
     }
-    if (!folder_is_writing(saver->folder) && folder_has_lost_file(saver->folder)) {
+    if (!mirror_dir_is_writing(saver->dir) && mirror_dir_has_lost_file(saver->dir)) {
         log_warn("mirror", "file_lost",
                  "folder=%s action=\"another program has changed the file; rewriting it\"",
                  saver->mount->options->mirror);
@@ -159,7 +159,7 @@ static void end_save(struct saver *saver, bool waits)
 }
 
 /* The file might be all that is left of another ensemble's tree. So it stays, under that ensemble's id. */
-static void keep_other_ensemble(struct saver *saver, struct folder_change *change)
+static void keep_other_ensemble(struct saver *saver, struct mirror_dir_change *change)
 {
     static const uint8_t none[CLIENT_ENSEMBLE_BYTES];
     const uint8_t *id = saver->file_ensemble;
@@ -184,7 +184,7 @@ static void start_save(struct saver *saver, struct copy *copy)
         MirrorHead, mirror_head, .ensemble = wire_bytes(origin->ensemble, sizeof origin->ensemble),
         .subtree = wire_text(saver->subtree), .key = wire_text(saver->key),
         .key_root = wire_text(origin->key_root), .read_only = origin->read_only);
-    struct folder_change change = {.is_whole = false};
+    struct mirror_dir_change change = {.is_whole = false};
     enum err err = copy_file_encode(&saver->file, copy, head, saver->current_ns, &change);
     /* After ERR_BUSY, the arrival of the missing part counts as a change. */
     saver->is_changed = false;
@@ -194,10 +194,10 @@ static void start_save(struct saver *saver, struct copy *copy)
         saver->writing_zxid = copy->zxid;
         left_out_count(&saver->left_out, saver->mount, &saver->file, copy);
         keep_other_ensemble(saver, &change);
-        folder_write(saver->folder, &change);
+        mirror_dir_write(saver->dir, &change);
         return;
     }
-    folder_change_done(&change);
+    mirror_dir_change_done(&change);
     if (err != ERR_BUSY) {
         note_outcome(saver, err_errno(err));
     }
@@ -210,7 +210,7 @@ void saver_discard(struct saver *saver)
     /* The file of another ensemble is no older state of this tree. */
     if (memcmp(saver->file_ensemble, mount_status(saver->mount).ensemble,
                sizeof saver->file_ensemble) == 0 &&
-        folder_remove(saver->folder) == 0) {
+        mirror_dir_remove(saver->dir) == 0) {
         memset(saver->file_ensemble, 0, sizeof saver->file_ensemble);
         saver->mount->mirror_status.saved_zxid = 0;
     }
@@ -231,12 +231,12 @@ bool saver_step(struct saver *saver, struct copy *copy, bool is_current)
     end_save(saver, false /* waits */);
     saver->current_ns = is_current ? now_ns : saver->current_ns;
     if (copy != NULL && copy->zxid == status->saved_zxid && !saver->is_changed &&
-        !folder_is_writing(saver->folder)) {
+        !mirror_dir_is_writing(saver->dir)) {
         saver->durable_ns = saver->current_ns;
     }
     status->age_ms = (uint64_t)MAX(now_ns / 1000000 - saver->durable_ns / 1000000, 0);
     if (copy == NULL) {
-        return folder_is_writing(saver->folder);
+        return mirror_dir_is_writing(saver->dir);
     }
     /* When an outage begins, the file gets the exact time, and the last state at once. */
     bool is_outage = !mount_is_up_to_date(saver->mount);
@@ -245,22 +245,22 @@ bool saver_step(struct saver *saver, struct copy *copy, bool is_current)
     }
     bool is_due = (is_outage && status->save_errno == 0) ||
                   (uv_now(saver->mount->loop) >= saver->due_ms && !awaits_content(saver, copy));
-    if (saver->is_changed && is_due && !folder_is_writing(saver->folder)) {
+    if (saver->is_changed && is_due && !mirror_dir_is_writing(saver->dir)) {
         start_save(saver, copy);
     }
-    return saver->is_changed || folder_is_writing(saver->folder);
+    return saver->is_changed || mirror_dir_is_writing(saver->dir);
 }
 
 void saver_done(struct saver *saver, struct copy *copy)
 {
-    if (saver->folder != NULL) {
+    if (saver->dir != NULL) {
         end_save(saver, true /* waits */);
     }
     if (copy != NULL && (saver->is_changed || saver->current_ns != saver->commit_ns)) {
         start_save(saver, copy);
         end_save(saver, true /* waits */);
     }
-    folder_close(saver->folder);
+    mirror_dir_close(saver->dir);
     copy_file_done(&saver->file);
     free(saver->subtree);
 }

@@ -18,7 +18,7 @@ struct copy_origin {
 
 struct saver {
     struct mount *mount;
-    struct folder *folder;
+    struct mirror_dir *dir;
     struct copy_file file;
     char *subtree; /* as the options name it, before the key's directory replaces "/"; owned */
     char key[KEY_NAME_BYTES_MAX + 1];
@@ -39,8 +39,8 @@ struct saver {
     struct left_out left_out;
 };
 
-/* Opens the folder that the mount's options name. `key` is the name of the host's key, or "". For `is_required` and
- * `error`, see folder_open. Always call saver_done. */
+/* Opens the directory that the mount's options name. `key` is the name of the host's key, or "". For `is_required` and
+ * `error`, see mirror_dir_open. Always call saver_done. */
 enum err saver_init(struct saver *saver, struct mount *mount, const char *key, bool is_required,
                     struct buffer *error);
 

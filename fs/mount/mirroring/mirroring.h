@@ -18,7 +18,7 @@ struct mirroring_start {
     void *arg;
 };
 
-/* Opens the folder and loads the saved copy, if the options ask for a mirror. On an error, writes a message to
+/* Opens the directory and loads the saved copy, if the options ask for a mirror. On an error, writes a message to
  * `error`. */
 enum err mirroring_open(struct mount *mount, const struct mirroring_start *start,
                         struct buffer *error);

@@ -172,7 +172,7 @@ static void on_create_or_tmpfile(fuse_req_t req, fuse_ino_t parent, const char *
  * contains only the view of the past. */
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    bool is_folder = strcmp(name, OWN_NAME) == 0;
+    bool is_dir = strcmp(name, OWN_NAME) == 0;
     if (view_has(parent)) {
         view_operations.lookup(req, parent, name);
         return;
@@ -186,10 +186,10 @@ static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     }
     if (parent == OWN_NODEID && strcmp(name, VIEW_MOMENTS_NAME) == 0) {
         view_enter(req, FUSE_ROOT_ID);
-    } else if (inode_is_own(parent) || (is_folder && parent == FUSE_ROOT_ID)) {
+    } else if (inode_is_own(parent) || (is_dir && parent == FUSE_ROOT_ID)) {
         inject_greeted(task_mount(req), name, fuse_req_ctx(req)->pid);
         own_files.lookup(req, parent, name);
-    } else if (is_folder) {
+    } else if (is_dir) {
         view_enter(req, parent);
     } else if (strcmp(name, RELAY_NAME) == 0) {
         own_lookup_relay(req, parent);

@@ -74,8 +74,7 @@ static void reply_entry(fuse_req_t req, fuse_ino_t parent, struct inode *inode, 
 
 static void reply_stand_in(fuse_req_t req, const struct inject_op *op)
 {
-    struct fuse_entry_param entry = {.ino = own_folder(op->stand_in),
-                                     .attr_timeout = CACHE_SECONDS};
+    struct fuse_entry_param entry = {.ino = own_dir(op->stand_in), .attr_timeout = CACHE_SECONDS};
     shown_stat(task_mount(req), op->node, FACE_DIR, &entry.attr);
     entry.attr.st_ino = entry.ino;
     (void)fuse_reply_entry(req, &entry);

@@ -92,7 +92,7 @@ static void reply_directory(struct view_task *view, uint64_t parent, enum view_k
 {
     const struct view_key key = {
         .parent = parent, .ino = view->dir, .face = FACE_DIR, .kind = kind};
-    const char *name = kind == VIEW_FOLDER ? OWN_NAME : VIEW_MOMENTS_NAME;
+    const char *name = kind == VIEW_DIR ? OWN_NAME : VIEW_MOMENTS_NAME;
     struct fuse_entry_param entry;
     view_reply_entry(view, view_fill_entry(view, &key, name, "", NULL, &entry) ? &entry : NULL);
 }
@@ -104,7 +104,7 @@ static void entered(struct view_task *view, const Wire__History *history)
     if (view->dir == mount->root_ino) {
         reply_directory(view, OWN_NODEID, VIEW_MOMENTS);
     } else {
-        reply_directory(view, inode_nodeid(mount, view->dir, FACE_DIR), VIEW_FOLDER);
+        reply_directory(view, inode_nodeid(mount, view->dir, FACE_DIR), VIEW_DIR);
     }
 }
 
@@ -170,9 +170,9 @@ void view_moments_look_up(struct view_task *view)
     const struct view_node *parent = view->node;
     view->dir = parent->key.ino;
     view->found = look_up_moment;
-    if (parent->key.kind == VIEW_FOLDER && strcmp(view->name, VIEW_MOMENTS_NAME) == 0) {
+    if (parent->key.kind == VIEW_DIR && strcmp(view->name, VIEW_MOMENTS_NAME) == 0) {
         reply_directory(view, parent->nodeid, VIEW_MOMENTS);
-    } else if (parent->key.kind == VIEW_FOLDER || !parse_moment(view)) {
+    } else if (parent->key.kind == VIEW_DIR || !parse_moment(view)) {
         task_fail(&view->task, ERR_NO_NODE);
     } else if (is_recent(view)) {
         task_barrier(&view->task, find_history);

@@ -12,7 +12,7 @@
 #include "fs/mount/nodes/inode.h"
 
 enum view_kind {
-    VIEW_FOLDER,  /* DIR/.quorumfs */
+    VIEW_DIR,     /* DIR/.quorumfs */
     VIEW_MOMENTS, /* DIR/.quorumfs/at */
     VIEW_PAST,    /* DIR/.quorumfs/at/MOMENT, and all below */
 };

@@ -74,7 +74,7 @@ void view_list_begin(struct view_task *view);
 /* Sends the reply and ends the task. */
 void view_list_end(struct view_task *view);
 
-/* ---- view_moments.c: requests about VIEW_FOLDER and VIEW_MOMENTS ---- */
+/* ---- view_moments.c: requests about VIEW_DIR and VIEW_MOMENTS ---- */
 
 void view_moments_look_up(struct view_task *view);
 void view_moments_list(struct view_task *view);

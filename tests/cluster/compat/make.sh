@@ -58,7 +58,7 @@ make_nodes()
     ctl 1 history --keep 3650d /past
 }
 
-# deploy TEXT: deploys a folder to the watch of web1.
+# deploy TEXT: deploys a directory to the watch of web1.
 deploy()
 {
     mkdir -p "$T/service"

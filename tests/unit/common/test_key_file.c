@@ -4,7 +4,7 @@
  * must not show the secret.
  */
 #include "common/host/key_file.h"
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 
 #define SECRET "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHv8="
 
@@ -15,14 +15,14 @@ static struct buffer error;
 
 static int setup(UNUSED void **state)
 {
-    temp_folder_make();
+    temp_dir_make();
     temp_write("key", "");
     return chmod(temp_path("key"), 0600);
 }
 
 static int teardown(UNUSED void **state)
 {
-    test_folder_remove(temp_folder);
+    test_dir_remove(temp_dir);
     return 0;
 }
 

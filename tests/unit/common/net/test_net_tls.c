@@ -15,7 +15,7 @@
 #include <sys/un.h>
 #include <sys/wait.h>
 
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 
 static const struct tls_psk web1 = {.name = "web1", .secret = "0123456789abcdef0123456789abcde"};
 static int lookups;
@@ -267,7 +267,7 @@ TEST_F(the_openssl_program_connects_with_a_key)
     int stdio[2];
     uint8_t bytes[4096];
 
-    (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s/socket", temp_folder);
+    (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s/socket", temp_dir);
     assert_int_equal(bind(listener, (const struct sockaddr *)&address, sizeof(address)), 0);
     assert_int_equal(listen(listener, 1), 0);
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, stdio), 0);
@@ -360,9 +360,9 @@ static const struct identity *issue(const char *name, long from, const struct id
     assert_true(X509_sign(x509, signer->key, EVP_sha256()) > 0);
     X509_EXTENSION_free(basic);
 
-    (void)snprintf(made->certificate_file, sizeof(made->certificate_file), "%s/%s.pem", temp_folder,
+    (void)snprintf(made->certificate_file, sizeof(made->certificate_file), "%s/%s.pem", temp_dir,
                    name);
-    (void)snprintf(made->key_file, sizeof(made->key_file), "%s/%s.key", temp_folder, name);
+    (void)snprintf(made->key_file, sizeof(made->key_file), "%s/%s.key", temp_dir, name);
     FILE *file = fopen(made->certificate_file, "we");
     assert_true(PEM_write_X509(file, x509));
     assert_int_equal(fclose(file), 0);
@@ -613,8 +613,8 @@ TEST_CERTIFICATES(a_file_that_cannot_be_used_is_named)
 int main(void)
 {
     logging_set_level(LOG_LEVEL_ERROR); /* All certificates here expire soon. */
-    (void)temp_folder_make();
+    (void)temp_dir_make();
     int status = test_run_all(NULL, NULL);
-    test_folder_remove(temp_folder);
+    test_dir_remove(temp_dir);
     return status;
 }

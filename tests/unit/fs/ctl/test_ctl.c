@@ -265,15 +265,15 @@ static void stop_serving(uv_async_t *stop)
 TEST(a_replica_that_is_connected_but_opens_no_session_is_named_too)
 {
     static struct fake_replica fake;
-    char folder[] = "/tmp/quorumfs-ctl-XXXXXX";
+    char dir[] = "/tmp/quorumfs-ctl-XXXXXX";
     char line[160];
     uv_loop_t loop;
     uv_thread_t thread;
     uv_async_t stop = {.data = &fake};
-    assert_non_null(mkdtemp(folder));
+    assert_non_null(mkdtemp(dir));
     assert_int_equal(uv_loop_init(&loop), 0);
     assert_int_equal(uv_async_init(&loop, &stop, stop_serving), 0);
-    fake_start(&fake, &loop, folder, 0);
+    fake_start(&fake, &loop, dir, 0);
     fake.ignores_opens = true;
     (void)snprintf(line, sizeof line, "--server unix:%s --timeout 1 create /a b", fake.path);
     assert_int_equal(uv_thread_create(&thread, serve, &loop), 0);
@@ -281,7 +281,7 @@ TEST(a_replica_that_is_connected_but_opens_no_session_is_named_too)
     assert_int_equal(uv_async_send(&stop), 0);
     assert_int_equal(uv_thread_join(&thread), 0);
     assert_int_equal(uv_loop_close(&loop), 0);
-    test_folder_remove(folder);
+    test_dir_remove(dir);
     assert_int_equal(status, 1);
     assert_non_null(strstr(output, fake.path));
 }

@@ -108,7 +108,7 @@ static struct copy_node *put_file(struct copy *copy, uint64_t ino, size_t len, b
     return node;
 }
 
-static enum err encode(struct saves *saves, struct folder_change *out)
+static enum err encode(struct saves *saves, struct mirror_dir_change *out)
 {
     return copy_file_encode(&saves->file, saves->copy, WIRE(MirrorHead, mirror_head, ), 7, out);
 }
@@ -116,18 +116,18 @@ static enum err encode(struct saves *saves, struct folder_change *out)
 /* Returns true if the save has replaced the file. */
 static bool save(struct saves *saves)
 {
-    struct folder_change change = {.is_whole = false};
+    struct mirror_dir_change change = {.is_whole = false};
     assert_ok(encode(saves, &change));
     bool is_whole = change.is_whole;
     saves->bytes.len = is_whole ? 0 : saves->bytes.len;
     assert_ok(buffer_append(&saves->bytes, change.bytes.data, change.bytes.len));
     buffer_clear(&saves->unerased);
     assert_ok(buffer_append(&saves->unerased, saves->bytes.data, saves->bytes.len));
-    const struct folder_range *ranges = (const void *)change.erased.data;
+    const struct mirror_dir_range *ranges = (const void *)change.erased.data;
     for (size_t i = 0; i < change.erased.len / sizeof *ranges; i++) {
         memset(saves->bytes.data + ranges[i].offset, 0, ranges[i].len);
     }
-    folder_change_done(&change);
+    mirror_dir_change_done(&change);
     saves->ends[saves->count % SAVES] = saves->bytes.len;
     describe(saves->copy, &saves->states[saves->count++ % SAVES]);
     return is_whole;
@@ -290,7 +290,7 @@ TEST_F(the_file_is_replaced_before_it_grows_far_beyond_its_live_records)
 TEST_F(a_copy_is_not_saved_while_a_directory_lacks_its_acl_or_a_name)
 {
     struct copy *copy = fixture->copy;
-    struct folder_change change = {.is_whole = false};
+    struct mirror_dir_change change = {.is_whole = false};
     Wire__Attr *dir =
         WIRE(Attr, attr, .ino = 3, .kind = WIRE__KIND__KIND_DIR, .mode = 0755, .has_xattrs = true);
     give_name(copy, ROOT, "dir", copy_put(copy, dir));

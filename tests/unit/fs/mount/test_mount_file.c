@@ -5,7 +5,7 @@
 #include <limits.h>
 
 #include "fs/mount/base/mount_file.h"
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 #include "tests/lib/test.h"
 
 static struct mount_file file;
@@ -14,7 +14,7 @@ static struct buffer error;
 static int setup(void **state)
 {
     (void)state;
-    (void)temp_folder_make();
+    (void)temp_dir_make();
     return unsetenv("SERVERS") + unsetenv("MOUNTPOINT") + unsetenv("OPTIONS");
 }
 
@@ -23,7 +23,7 @@ static int teardown(void **state)
     (void)state;
     mount_file_done(&file);
     buffer_done(&error);
-    temp_folder_remove_with("q");
+    temp_dir_remove_with("q");
     return 0;
 }
 

@@ -121,10 +121,10 @@ TEST_F(a_key_is_shown_by_its_absolute_path_and_taken_from_a_source)
     expect_key("quorumfs a,b,key=/etc/q.key,/app /m -o ro", "a,b,key=/etc/q.key,/app", "/app");
     expect_key("quorumfs a:2182/app /m -o key=/etc/q.key", "a:2182,key=/etc/q.key,/app", "/app");
     expect_refused(true, "quorumfs a /m -o key=/a\\,b", "key");
-    char folder[512];
+    char dir[512];
     char wanted[600];
-    assert_non_null(getcwd(folder, sizeof folder));
-    (void)snprintf(wanted, sizeof wanted, "%s/q.key", folder);
+    assert_non_null(getcwd(dir, sizeof dir));
+    (void)snprintf(wanted, sizeof wanted, "%s/q.key", dir);
     expect_accepted(true, "quorumfs a /m -o key=q.key");
     assert_string_equal(options.key_file, wanted);
 }

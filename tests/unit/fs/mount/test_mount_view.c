@@ -17,12 +17,12 @@ static uint64_t look_up(uint64_t parent, uint64_t ino)
     static char long_path[PATH_BYTES_MAX];
     memset(long_path, 'p', sizeof long_path - 1);
     const struct view_key key = {.parent = parent, .zxid = 7, .ino = ino, .kind = VIEW_PAST};
-    struct view_node *folder = view_node_get(mount, parent);
-    if (folder != NULL) {
-        view_node_ref(mount, folder);
+    struct view_node *view_dir = view_node_get(mount, parent);
+    if (view_dir != NULL) {
+        view_node_ref(mount, view_dir);
     }
     const struct view_node *node = view_node_look_up(mount, &key, "name", long_path);
-    view_node_unref(mount, folder);
+    view_node_unref(mount, view_dir);
     return node != NULL ? node->nodeid : 0;
 }
 
@@ -47,29 +47,29 @@ TEST_F(a_node_goes_with_its_last_lookup_and_its_nodeid_is_not_used_again)
 TEST_F(a_forgotten_directory_goes_with_its_last_child)
 {
     uint64_t top = look_up(1, 2);
-    uint64_t folder = look_up(top, 3);
-    uint64_t child = look_up(folder, 4);
-    view_node_forget(mount, folder, 1);
-    assert_true(is_known(folder));
+    uint64_t view_dir = look_up(top, 3);
+    uint64_t child = look_up(view_dir, 4);
+    view_node_forget(mount, view_dir, 1);
+    assert_true(is_known(view_dir));
     view_node_forget(mount, child, 1);
-    assert_false(is_known(folder));
+    assert_false(is_known(view_dir));
     assert_true(is_known(top));
 }
 
 TEST_F(a_full_table_keeps_open_files_their_ancestors_and_recent_nodes)
 {
-    uint64_t folder = look_up(1, 2);
-    uint64_t open = look_up(folder, 3);
-    uint64_t idle = look_up(folder, 4);
-    uint64_t busy = look_up(folder, 5);
+    uint64_t view_dir = look_up(1, 2);
+    uint64_t open = look_up(view_dir, 3);
+    uint64_t idle = look_up(view_dir, 4);
+    uint64_t busy = look_up(view_dir, 5);
     view_node_ref(mount, view_node_get(mount, open));
     for (uint64_t i = 0; i < TOO_MANY; i++) {
         assert_int_not_equal(look_up(1, 100 + i), 0);
-        assert_int_equal(look_up(folder, 5), busy);
+        assert_int_equal(look_up(view_dir, 5), busy);
     }
     assert_false(is_known(idle));
     assert_true(is_known(open));
-    assert_true(is_known(folder));
+    assert_true(is_known(view_dir));
 }
 
 TEST_F(a_table_full_of_open_files_refuses_until_one_is_closed)

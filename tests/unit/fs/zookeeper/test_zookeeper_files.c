@@ -20,18 +20,18 @@
 /* The extra 32 MiB are for the libraries, and for memory that is touched between two measurements. */
 #define RESIDENT_BYTES_MAX (SCRATCH_RESIDENT_BYTES_MAX + (32u << 20))
 
-static char folder[64];
+static char dir[64];
 static struct buffer acl;
 static struct buffer snapshot; /* the bytes of the snapshot that the setup has written */
 static struct buffer log_bytes;
 static struct buffer said; /* the warning or error of the last read */
 static struct image image;
 
-/* Returns the path of a file in ZooKeeper's folder, valid until the next call. */
+/* Returns the path of a file in ZooKeeper's directory, valid until the next call. */
 static const char *path_of(const char *name)
 {
     static char path[160];
-    (void)snprintf(path, sizeof(path), "%s/version-2/%s", folder, name);
+    (void)snprintf(path, sizeof(path), "%s/version-2/%s", dir, name);
     return path;
 }
 
@@ -48,16 +48,16 @@ static int setup(void **state)
 {
     struct files_writer *writer = NULL;
     (void)state;
-    (void)snprintf(folder, sizeof(folder), "/tmp/quorumfs-test.XXXXXX");
-    assert_non_null(mkdtemp(folder));
+    (void)snprintf(dir, sizeof(dir), "/tmp/quorumfs-test.XXXXXX");
+    assert_non_null(mkdtemp(dir));
     assert_int_equal(acl_parse("world:anyone:r", strlen("world:anyone:r"), &acl), ERR_OK);
-    assert_int_equal(files_write_begin(folder, &writer, &said), ERR_OK);
+    assert_int_equal(files_write_begin(dir, &writer, &said), ERR_OK);
     put(writer, "", NULL, (struct image_stat){0});
     put(writer, "/a", "first", (struct image_stat){0});
     put(writer, "/a/b", "second",
         (struct image_stat){.version = 7, .owner = image_owner_of_ttl(1000)});
     assert_int_equal(files_write_end(writer, ZXID, &said), ERR_OK);
-    assert_int_equal(files_write_begin(folder, &writer, &said), ERR_NOT_EMPTY);
+    assert_int_equal(files_write_begin(dir, &writer, &said), ERR_NOT_EMPTY);
     FILE *file = fopen(path_of("snapshot.100000000"), "re");
     assert_non_null(file);
     snapshot.len = fread(buffer_reserve(&snapshot, 4096), 1, 4096, file);
@@ -86,7 +86,7 @@ static void remove_snapshot(const char *from)
 static int teardown(void **state)
 {
     (void)state;
-    remove_snapshot(folder);
+    remove_snapshot(dir);
     clear_image();
     buffer_done(&acl);
     buffer_done(&snapshot);
@@ -115,7 +115,7 @@ static bool has_acl(const struct image_node *node)
 
 TEST_F(a_snapshot_is_read_back)
 {
-    assert_int_equal(read_files(folder, NULL), ERR_OK);
+    assert_int_equal(read_files(dir, NULL), ERR_OK);
     assert_int_equal(said.len, 0);
     assert_true(image.zxid == ZXID && image.count == 3);
     assert_true(find("")->data.is_null);
@@ -136,7 +136,7 @@ TEST_F(memory_does_not_grow_with_the_nodes)
     char data[1501] = "";
     size_t heap = mallinfo2().uordblks;
     memset(data, 'x', sizeof(data) - 1);
-    (void)snprintf(many, sizeof(many), "%s/many", folder);
+    (void)snprintf(many, sizeof(many), "%s/many", dir);
     assert_int_equal(files_write_begin(many, &writer, &said), ERR_OK);
     put(writer, "", "", (struct image_stat){0});
     for (int i = 0; i < nodes; i++) {
@@ -190,20 +190,20 @@ TEST_F(a_snapshot_without_its_log_is_read_with_a_warning)
 {
     struct buffer packed = {0};
     test_file_write(path_of("snapshot.100000007"), snapshot.data, snapshot.len);
-    expect_read(folder, NULL, 0x100000007, /* is_alone */ true);
+    expect_read(dir, NULL, 0x100000007, /* is_alone */ true);
     expect_read(path_of("snapshot.100000007"), NULL, 0, /* is_alone */ false);
     test_file_write(path_of("snapshot.100000009"), snapshot.data, snapshot.len / 2);
-    expect_read(folder, folder, 0x100000007, /* is_alone */ true);
+    expect_read(dir, dir, 0x100000007, /* is_alone */ true);
     gzFile file = gzopen(path_of("snapshot.10000000a.gz"), "we");
     assert_int_equal(gzwrite(file, snapshot.data, (unsigned)snapshot.len), snapshot.len);
     assert_int_equal(gzclose(file), Z_OK);
-    expect_read(folder, NULL, 0x10000000a, /* is_alone */ true);
+    expect_read(dir, NULL, 0x10000000a, /* is_alone */ true);
     pack_snappy(&packed);
     test_file_write(path_of("snapshot.10000000b.snappy"), packed.data, packed.len);
-    expect_read(folder, NULL, 0x10000000b, /* is_alone */ true);
+    expect_read(dir, NULL, 0x10000000b, /* is_alone */ true);
     for (size_t len = 0; len < packed.len - 20; len += 7) {
         test_file_write(path_of("snapshot.10000000b.snappy"), packed.data, len);
-        expect_read(folder, NULL, 0x10000000a, /* is_alone */ true);
+        expect_read(dir, NULL, 0x10000000a, /* is_alone */ true);
     }
     assert_int_equal(unlink(path_of("snapshot.100000007")), 0);
     assert_int_equal(unlink(path_of("snapshot.100000009")), 0);
@@ -372,7 +372,7 @@ static void expect_two_logs(size_t cut, uint64_t second, enum err wanted, const 
 {
     (void)write_log(ZXID + 1, cut);
     const char *path = write_log(second, 0);
-    enum err err = read_files(folder, NULL);
+    enum err err = read_files(dir, NULL);
     const char *text = said.len != 0 ? (const char *)said.data : "";
     if (err != wanted || (err == ERR_OK && image.zxid != second + 1) ||
         (message != NULL ? strstr(text, message) == NULL : said.len != 0)) {

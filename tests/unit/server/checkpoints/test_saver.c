@@ -58,7 +58,7 @@ static int setup(UNUSED void **state)
     store_fixture_open(&local);
     store_fixture_put(&local, "key", "value");
     static const uint8_t ensemble[ENSEMBLE_ID_BYTES];
-    saver = saver_new(&loop, local.store, local.folder, ensemble);
+    saver = saver_new(&loop, local.store, local.dir, ensemble);
     assert_int_equal(uv_queue_work(&loop, &work, block_pool, NULL), 0);
     assert_ok(ASK(1, .begin = true));
     finish_checkpoint();
@@ -128,7 +128,7 @@ static void begin_stream(void)
 TEST_F(a_stream_needs_no_file_and_repeats_a_lost_answer)
 {
     begin_stream();
-    assert_int_not_equal(access(formatted("%s/saved", local.folder), F_OK), 0);
+    assert_int_not_equal(access(formatted("%s/saved", local.dir), F_OK), 0);
     assert_ok(ASK(2));
     assert_true(answer.streams && !answer.is_ready && answer.data.len == 0);
     assert_ok(ASK(2, .reads = true));

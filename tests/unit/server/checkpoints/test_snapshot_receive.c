@@ -10,7 +10,7 @@
 #include "server/checkpoints/snapshots.h"
 #include "server/store/snapshot.h"
 #include "tests/lib/store_fixture.h"
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 
 #define SENDER   2u
 #define SNAPSHOT 42u /* the snapshot's id */
@@ -89,8 +89,8 @@ void replica_snapshot_received(UNUSED struct replica *replica)
 }
 
 /* The offered files are no store. tests/cluster/bad_bits.bats verifies real ones. */
-enum err __wrap_inspect_all_rows(const char *folder, struct inspection *inspection);
-enum err __wrap_inspect_all_rows(UNUSED const char *folder, struct inspection *inspection)
+enum err __wrap_inspect_all_rows(const char *dir, struct inspection *inspection);
+enum err __wrap_inspect_all_rows(UNUSED const char *dir, struct inspection *inspection)
 {
     return inspection->index == INDEX ? ERR_OK : ERR_CORRUPT;
 }
@@ -109,7 +109,7 @@ static int setup(UNUSED void **state)
     reported = "nothing";
     is_complete = false;
     reads = 0;
-    snapshots = snapshots_new(temp_folder_make(), complete, NULL);
+    snapshots = snapshots_new(temp_dir_make(), complete, NULL);
     store_fixture_init_at(&local, temp_path("store"));
     store_fixture_open(&local);
     assert_int_equal(uv_loop_init(&loop), 0);
@@ -127,7 +127,7 @@ static int teardown(UNUSED void **state)
     snapshots_free(snapshots);
     assert_int_equal(uv_loop_close(&loop), 0);
     store_fixture_done(&local);
-    temp_folder_remove_with("incoming incoming.complete");
+    temp_dir_remove_with("incoming incoming.complete");
     return 0;
 }
 

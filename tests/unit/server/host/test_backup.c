@@ -53,13 +53,13 @@ static int teardown(void **state)
 static enum err save(const struct store_fixture *fixture, int errno_value)
 {
     atomic_bool stop = false;
-    const char *path = formatted("%s/saved", fixture->folder);
+    const char *path = formatted("%s/saved", fixture->dir);
 
     next_errno = errno_value;
     calls = 0;
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     enum err err = backup_write(&(struct backup_work){
-        .store = fixture->folder, .fd = fd, .ensemble = (uint8_t[16]){0}, .stop = &stop});
+        .store = fixture->dir, .fd = fd, .ensemble = (uint8_t[16]){0}, .stop = &stop});
     assert_true(calls > 0);
     assert_int_equal(close(fd), 0);
     return err;

@@ -6,7 +6,7 @@
 
 #include "common/base/limits.h"
 #include "common/base/version.h"
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 
 #define EXAMPLE_FILE "packaging/quorumd.conf.example"
 #define TEXT_BYTES   4096u
@@ -32,16 +32,16 @@ static void write_key(size_t len, mode_t mode)
 
 static int setup(UNUSED void **state)
 {
-    (void)temp_folder_make();
-    (void)snprintf(path, sizeof(path), "%s/conf", temp_folder);
-    (void)snprintf(key_path, sizeof(key_path), "%s/key", temp_folder);
+    (void)temp_dir_make();
+    (void)snprintf(path, sizeof(path), "%s/conf", temp_dir);
+    (void)snprintf(key_path, sizeof(key_path), "%s/key", temp_dir);
     write_key(32, 0600);
     return 0;
 }
 
 static int teardown(UNUSED void **state)
 {
-    temp_folder_remove_with("conf key");
+    temp_dir_remove_with("conf key");
     buffer_done(&error);
     return 0;
 }
@@ -350,11 +350,11 @@ TEST_F(a_path_in_quotes_may_contain_comment_characters)
     assert_string_equal(config.socket, "/run/a#b;c");
 }
 
-/* Older releases read "# tree" as part of the path, and created a folder with that name. If that folder exists, the
+/* Older releases read "# tree" as part of the path, and created a directory with that name. If that directory exists, the
  * replica must keep using it; otherwise it would start without its data. */
-TEST_F(a_folder_whose_name_holds_the_comment_stays_in_use)
+TEST_F(a_directory_whose_name_holds_the_comment_stays_in_use)
 {
-    const char *data = formatted("%s/q # tree", temp_folder);
+    const char *data = formatted("%s/q # tree", temp_dir);
     const char *text = formatted("id = 1\ndata = %s\n" MEMBERS, data);
 
     expect_good(text);

@@ -24,7 +24,7 @@ FIXTURE(void, setup, free_log);
 static enum err fit(uint64_t index, uint64_t term)
 {
     struct data data = {
-        .folder = "/nonexistent", .log = tested.log, .log_state = tested.state, .installing = true};
+        .dir = "/nonexistent", .log = tested.log, .log_state = tested.state, .installing = true};
     enum err err = data_fit_log(&data, index, term, &tested.error);
 
     assert_int_equal(tested.error.len != 0, err != ERR_OK);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the data folder: its lock and its identity, which is refused unless it is whole and belongs to this
+ * Tests of the data directory: its lock and its identity, which is refused unless it is whole and belongs to this
  * replica.
  */
 #include "server/host/identity.h"
@@ -8,7 +8,7 @@
 #include <errno.h>
 #include <fcntl.h>
 
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 
 #define ID          7u
 #define INCARNATION 0xFEDCBA9876543210u
@@ -39,8 +39,8 @@ static void make_formed(void)
 
 static int setup(UNUSED void **state)
 {
-    assert_int_equal(rmdir(temp_folder_make()), 0); /* identity_lock creates the folder. */
-    assert_ok(identity_lock(temp_folder, &lock_fd, &error));
+    assert_int_equal(rmdir(temp_dir_make()), 0); /* identity_lock creates the directory. */
+    assert_ok(identity_lock(temp_dir, &lock_fd, &error));
     assert_int_equal(error.len, 0);
     make_formed();
     return 0;
@@ -49,7 +49,7 @@ static int setup(UNUSED void **state)
 static int teardown(UNUSED void **state)
 {
     (void)close(lock_fd);
-    temp_folder_remove_with("log store lock identity identity.new");
+    temp_dir_remove_with("log store lock identity identity.new");
     buffer_done(&error);
     return 0;
 }
@@ -75,7 +75,7 @@ static void expect_error(enum err err, enum err expected, const char *sentence)
 
 static enum err open_it(void)
 {
-    return identity_open(temp_folder, ID, INCARNATION, &opened, &error);
+    return identity_open(temp_dir, ID, INCARNATION, &opened, &error);
 }
 
 static void expect_formed(void)
@@ -99,11 +99,11 @@ static void expect_formed(void)
 
 /* ---- the lock ---- */
 
-TEST_F(the_folder_is_made_for_its_owner_only)
+TEST_F(the_directory_is_made_for_its_owner_only)
 {
     struct stat attr;
 
-    assert_int_equal(stat(temp_folder, &attr), 0);
+    assert_int_equal(stat(temp_dir, &attr), 0);
     assert_int_equal(attr.st_mode & 07777, 0700);
     assert_int_equal(stat(temp_path("log"), &attr), 0);
     assert_true(S_ISDIR(attr.st_mode));
@@ -111,13 +111,13 @@ TEST_F(the_folder_is_made_for_its_owner_only)
     assert_int_equal(attr.st_mode & 07777, 0600);
 }
 
-TEST_F(a_folder_is_locked_only_once)
+TEST_F(a_directory_is_locked_only_once)
 {
     expect_error(
-        identity_lock(temp_folder, &(int){0}, &error), ERR_BUSY,
+        identity_lock(temp_dir, &(int){0}, &error), ERR_BUSY,
         formatted("the data directory is in use by another replica (%s)", temp_path("lock")));
     assert_int_equal(close(lock_fd), 0);
-    assert_ok(identity_lock(temp_folder, &lock_fd, &error));
+    assert_ok(identity_lock(temp_dir, &lock_fd, &error));
 }
 
 TEST_F(the_lock_is_not_inherited_by_programs)
@@ -127,13 +127,13 @@ TEST_F(the_lock_is_not_inherited_by_programs)
 
 TEST_F(parents_are_not_made)
 {
-    const char *deep = formatted("%s/no/data", temp_folder);
+    const char *deep = formatted("%s/no/data", temp_dir);
 
     expect_error(identity_lock(deep, &(int){0}, &error), err_from_errno(ENOENT),
                  formatted("cannot make %s: No such file or directory", deep));
 }
 
-TEST_F(a_file_in_place_of_the_folder_is_refused)
+TEST_F(a_file_in_place_of_the_directory_is_refused)
 {
     const char *inside = temp_path("identity.new");
 
@@ -142,36 +142,36 @@ TEST_F(a_file_in_place_of_the_folder_is_refused)
                  formatted("cannot write %s/lock: Not a directory", inside));
 }
 
-/* ---- a new folder ---- */
+/* ---- a new directory ---- */
 
-TEST_F(an_empty_folder_gets_an_identity_that_stays)
+TEST_F(an_empty_directory_gets_an_identity_that_stays)
 {
     assert_ok(open_it());
     assert_int_equal(opened.id, ID);
     assert_int_equal(opened.incarnation, INCARNATION);
     assert_false(opened.formed);
-    assert_ok(identity_open(temp_folder, ID, 5, &opened, &error));
+    assert_ok(identity_open(temp_dir, ID, 5, &opened, &error));
     assert_int_equal(opened.incarnation, INCARNATION);
     assert_int_equal(error.len, 0);
 }
 
 TEST_F(files_without_an_identity_are_refused)
 {
-    static const char *const folders[] = {"log", "store"};
+    static const char *const dirs[] = {"log", "store"};
 
     temp_mkdir("store");
-    for (size_t i = 0; i < COUNT(folders); i++) {
-        const char *file = formatted("%s/%s/x", temp_folder, folders[i]);
+    for (size_t i = 0; i < COUNT(dirs); i++) {
+        const char *file = formatted("%s/%s/x", temp_dir, dirs[i]);
         test_file_write(file, "", 0);
         expect_error(
             open_it(), ERR_CORRUPT,
             formatted("%s/%s holds files, but %s has no identity file: this replica may have "
                       "forgotten a vote, so it must not start",
-                      temp_folder, folders[i], temp_folder));
+                      temp_dir, dirs[i], temp_dir));
         assert_false(temp_exists("identity"));
         assert_int_equal(unlink(file), 0);
     }
-    assert_ok(open_it()); /* empty folders are fine */
+    assert_ok(open_it()); /* empty directories are fine */
 }
 
 TEST_F(an_unreadable_log_is_not_taken_for_empty)
@@ -186,12 +186,12 @@ TEST_F(an_unreadable_log_is_not_taken_for_empty)
 
 TEST_F(a_formed_identity_comes_back_whole)
 {
-    assert_ok(identity_save(temp_folder, &formed, &error));
+    assert_ok(identity_save(temp_dir, &formed, &error));
     expect_formed();
     assert_false(temp_exists("identity.new"));
 }
 
-TEST_F(a_kill_before_the_first_rename_leaves_an_empty_folder)
+TEST_F(a_kill_before_the_first_rename_leaves_an_empty_directory)
 {
     temp_write("identity.new", "quorumfs-iden");
     assert_ok(open_it());
@@ -203,7 +203,7 @@ TEST_F(a_kill_before_a_later_rename_leaves_the_old_identity)
 {
     char bytes[FILE_BYTES];
 
-    assert_ok(identity_save(temp_folder, &formed, &error));
+    assert_ok(identity_save(temp_dir, &formed, &error));
     size_t len = read_identity(bytes);
     assert_int_equal(unlink(temp_path("identity")), 0);
     assert_ok(open_it());
@@ -212,7 +212,7 @@ TEST_F(a_kill_before_a_later_rename_leaves_the_old_identity)
         assert_ok(open_it());
         assert_false(opened.formed);
     }
-    assert_ok(identity_save(temp_folder, &formed, &error));
+    assert_ok(identity_save(temp_dir, &formed, &error));
     expect_formed();
 }
 
@@ -220,7 +220,7 @@ TEST_F(a_failed_save_leaves_the_old_identity)
 {
     assert_ok(open_it());
     temp_mkdir("identity.new");
-    expect_error(identity_save(temp_folder, &formed, &error), err_from_errno(EISDIR),
+    expect_error(identity_save(temp_dir, &formed, &error), err_from_errno(EISDIR),
                  formatted("cannot write %s: Is a directory", temp_path("identity.new")));
     assert_ok(open_it());
     assert_false(opened.formed);
@@ -272,13 +272,13 @@ TEST_F(every_damage_of_a_formed_identity_is_found)
 {
     formed.founders.count = 1; /* keeps the file short: each byte costs several file writes */
     formed.founders.member[0].address[10] = '\0';
-    assert_ok(identity_save(temp_folder, &formed, &error));
+    assert_ok(identity_save(temp_dir, &formed, &error));
     expect_all_damage_found();
 }
 
 TEST_F(the_identity_of_another_replica_is_refused)
 {
     assert_ok(open_it());
-    expect_error(identity_open(temp_folder, 8, 1, &opened, &error), ERR_CONFIG,
+    expect_error(identity_open(temp_dir, 8, 1, &opened, &error), ERR_CONFIG,
                  formatted("%s belongs to replica 7, not to 8", temp_path("identity")));
 }

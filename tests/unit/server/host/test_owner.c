@@ -18,18 +18,18 @@
 #define USER     "nobody"
 #define USER_UID 65534u
 
-static char folder[] = "/tmp/quorumfs-owner.XXXXXX";
+static char dir[] = "/tmp/quorumfs-owner.XXXXXX";
 static struct config config;
 static struct buffer error;
 
 static const char *path_of(const char *name)
 {
     static char path[128];
-    (void)snprintf(path, sizeof path, "%s/%s", folder, name);
+    (void)snprintf(path, sizeof path, "%s/%s", dir, name);
     return path;
 }
 
-/* Makes empty files. A name that ends with a slash makes a folder. */
+/* Makes empty files. A name that ends with a slash makes a directory. */
 #define make(...) make_all((const char *const[]){__VA_ARGS__, NULL})
 
 static void make_all(const char *const *names)
@@ -72,8 +72,8 @@ static void give(void)
 static int setup(void **state)
 {
     (void)state;
-    memcpy(strrchr(folder, '.') + 1, "XXXXXX", sizeof "XXXXXX");
-    assert_non_null(mkdtemp(folder));
+    memcpy(strrchr(dir, '.') + 1, "XXXXXX", sizeof "XXXXXX");
+    assert_non_null(mkdtemp(dir));
     make("etc/", "ssl/", "data/", "data/log/", "other/");
     memset(&config, 0, sizeof config);
     set_path(config.data, "data");
@@ -84,13 +84,13 @@ static int teardown(void **state)
 {
     (void)state;
     buffer_done(&error);
-    test_folder_remove(folder);
+    test_dir_remove(dir);
     return 0;
 }
 
 FIXTURE(void, setup, teardown);
 
-TEST_F(the_folder_of_a_replica_is_given_to_the_user_with_all_its_files)
+TEST_F(the_directory_of_a_replica_is_given_to_the_user_with_all_its_files)
 {
     make("data/identity", "data/log/1", "other/file");
     assert_int_equal(symlink("../../other/file", path_of("data/log/link")), 0);
@@ -99,14 +99,14 @@ TEST_F(the_folder_of_a_replica_is_given_to_the_user_with_all_its_files)
     assert_false(is_given("other/file"));
 }
 
-TEST_F(a_folder_without_a_replica_keeps_its_owner)
+TEST_F(a_directory_without_a_replica_keeps_its_owner)
 {
     make("data/letter");
     give();
     assert_false(is_given("data") || is_given("data/letter"));
 }
 
-TEST_F(an_empty_folder_behind_a_link_is_given_to_the_user)
+TEST_F(an_empty_directory_behind_a_link_is_given_to_the_user)
 {
     assert_int_equal(symlink("other", path_of("link")), 0);
     set_path(config.data, "link");
@@ -132,7 +132,7 @@ TEST_F(a_new_disk_is_given_to_the_user)
     assert_true(is_given("data"));
 }
 
-TEST_F(the_folder_of_a_missing_disk_is_not_made)
+TEST_F(the_directory_of_a_missing_disk_is_not_made)
 {
     skip_without_root();
     set_path(config.data, "other/new");
@@ -140,11 +140,11 @@ TEST_F(the_folder_of_a_missing_disk_is_not_made)
     assert_non_null(strstr((const char *)error.data, "mount its disk"));
     assert_int_not_equal(access(config.data, F_OK), 0);
     assert_false(is_given("other"));
-    assert_true(owner_makes_folder("/var/lib/quorumfs"));
+    assert_true(owner_makes_dir("/var/lib/quorumfs"));
 }
 
 /* This happens in a container, whose volume belongs to the user. */
-TEST_F(a_missing_folder_inside_a_folder_of_the_user_is_no_error)
+TEST_F(a_missing_directory_inside_a_directory_of_the_user_is_no_error)
 {
     skip_without_root();
     assert_int_equal(chown(path_of("other"), USER_UID, USER_UID), 0);
@@ -152,7 +152,7 @@ TEST_F(a_missing_folder_inside_a_folder_of_the_user_is_no_error)
     give();
 }
 
-TEST_F(files_of_other_programs_in_the_folder_keep_their_owner)
+TEST_F(files_of_other_programs_in_the_directory_keep_their_owner)
 {
     make("data/identity", "data/store/", "data/store/CURRENT", "data/postgres/",
          "data/postgres/secret", "data/letter");
@@ -176,7 +176,7 @@ TEST_F(a_filesystem_mounted_below_the_log_keeps_its_owner)
     assert_false(is_changed);
 }
 
-TEST_F(only_regular_files_below_our_folders_are_given_to_the_user)
+TEST_F(only_regular_files_below_our_directories_are_given_to_the_user)
 {
     char ours[128];
     make("etc/quorumfs/", "etc/quorumfs/tls/", "etc/quorumfs2/", "etc/quorumfs/tls/host.key",

@@ -10,7 +10,7 @@
 
 #include "server/host/identity.h"
 #include "server/log/log.h"
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 
 #define INCARNATION 77u
 #define FOUNDED_NS  1000
@@ -23,7 +23,7 @@
 static struct config config;
 static int lock_fd;
 static struct log *open_log;
-static struct log_state log_state;     /* as of the last open_folder */
+static struct log_state log_state;     /* as of the last open_dir */
 static struct replica_identity before; /* the identity as setup made it */
 static struct buffer text;
 static struct buffer error;
@@ -40,20 +40,19 @@ static struct raft_members three(void)
     };
 }
 
-/* ---- the data folder ---- */
+/* ---- the data directory ---- */
 
-static void open_folder(void)
+static void open_dir(void)
 {
-    struct log_options options = {.folder = formatted("%s/log", config.data),
-                                  .io = &log_io_system,
-                                  .segment_bytes = 1u << 20};
+    struct log_options options = {
+        .dir = formatted("%s/log", config.data), .io = &log_io_system, .segment_bytes = 1u << 20};
 
     buffer_clear(&error);
     assert_ok(identity_lock(config.data, &lock_fd, &error));
     assert_ok(log_open(&options, &open_log, &log_state, &error));
 }
 
-static void close_folder(void)
+static void close_dir(void)
 {
     log_close(open_log);
     (void)close(lock_fd);
@@ -82,26 +81,26 @@ static int setup(UNUSED void **state)
     struct raft_members members = three();
 
     config_default(&config);
-    (void)temp_folder_make();
-    (void)snprintf(config.data, sizeof(config.data), "%s/data", temp_folder);
+    (void)temp_dir_make();
+    (void)snprintf(config.data, sizeof(config.data), "%s/data", temp_dir);
     before = (struct replica_identity){.id = 1,
                                        .incarnation = INCARNATION,
                                        .formed = true,
                                        .founders = members,
                                        .founded_ns = FOUNDED_NS};
-    open_folder();
+    open_dir();
     assert_ok(identity_save(config.data, &before, &error));
     assert_ok(log_save_term(open_log, 4, 2));
     append(1, FOUNDED_NS, RAFT_ENTRY_MEMBERS, &members);
     append(2, FOUNDED_NS, RAFT_ENTRY_NOOP, NULL);
     append(3, LATE_NS, RAFT_ENTRY_NOOP, NULL);
-    close_folder();
+    close_dir();
     return 0;
 }
 
 static int teardown(UNUSED void **state)
 {
-    temp_folder_remove_with("data");
+    temp_dir_remove_with("data");
     buffer_done(&text);
     buffer_done(&error);
     return 0;
@@ -134,8 +133,8 @@ static bool is_in_ensemble(const struct replica_identity *of)
 
 static struct log_state log_now(void)
 {
-    open_folder();
-    close_folder();
+    open_dir();
+    close_dir();
     return log_state;
 }
 
@@ -152,7 +151,7 @@ TEST_F(the_survivor_is_the_only_member_of_a_new_ensemble)
     assert_false(is_in_ensemble(&before));
     assert_int_equal(identity_now().incarnation, INCARNATION);
     assert_int_equal(identity_now().founders.count, 3); /* log entry 1 is as it was */
-    open_folder();
+    open_dir();
     /* higher than the terms of the vote record (4) and the log (3) */
     assert_int_equal(log_state.term, 5);
     assert_int_equal(log_state.vote, 1);
@@ -169,7 +168,7 @@ TEST_F(the_survivor_is_the_only_member_of_a_new_ensemble)
     assert_true(members.member[0].voter);
     assert_string_equal(members.member[0].address, "a:1");
     raft_entry_unref(entry);
-    close_folder();
+    close_dir();
 }
 
 TEST_F(nothing_is_written_unless_asked_for)
@@ -201,9 +200,9 @@ TEST_F(members_of_the_unapplied_log_are_the_ones_that_are_dropped)
 
     members.member[2] = (struct raft_member){.id = 12, .voter = true, .incarnation = 12};
     members.last_id = 12;
-    open_folder();
+    open_dir();
     append(4, LATE_NS, RAFT_ENTRY_MEMBERS, &members);
-    close_folder();
+    close_dir();
     assert_ok(recover(/* yes */ false));
     assert_contains(text.data, "member 12");
     assert_null(strstr((const char *)text.data, "member 3"));
@@ -229,9 +228,9 @@ TEST_F(a_failure_leaves_a_log_that_names_the_others)
 
 TEST_F(a_log_that_does_not_reach_the_tree_is_refused)
 {
-    open_folder();
+    open_dir();
     assert_ok(log_reset(open_log, 50, 4));
-    close_folder();
+    close_dir();
     assert_int_equal(recover(/* yes */ true), ERR_CORRUPT);
     assert_contains(error.data, "do not match");
     assert_true(is_in_ensemble(&before));

@@ -235,11 +235,11 @@ TEST_F(the_log_works_on_real_files_and_leaves_no_others)
 {
     static const char *const names[] = {"reserve", "vote", "end", "00000000000000000001.log",
                                         "00000000000000000030.log"};
-    char folder[] = "/tmp/test_log.XXXXXX";
+    char dir[] = "/tmp/test_log.XXXXXX";
 
     close_log();
     tested.io = log_io_system;
-    tested.options.folder = mkdtemp(folder);
+    tested.options.dir = mkdtemp(dir);
     open_log();
     append_groups(1, 200, 1);
     assert_ok(log_save_term(tested.log, 3, 2));
@@ -250,11 +250,11 @@ TEST_F(the_log_works_on_real_files_and_leaves_no_others)
     assert_log(1, 31, 0, 3);
     close_log();
     for (size_t i = 0; i < COUNT(names); i++) {
-        assert_row_equal(names[i], unlink(formatted("%s/%s", folder, names[i])), 0);
+        assert_row_equal(names[i], unlink(formatted("%s/%s", dir, names[i])), 0);
     }
-    assert_int_equal(rmdir(folder), 0);
+    assert_int_equal(rmdir(dir), 0);
 
     assert_int_equal(try_open(), ERR_IO);
-    assert_contains(tested.error.data, folder);
+    assert_contains(tested.error.data, dir);
     assert_contains(tested.error.data, "No such file");
 }

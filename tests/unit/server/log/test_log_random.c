@@ -330,7 +330,7 @@ SPARED(ssize_t, pwrite, (void *context, int fd, const void *from, size_t len, of
        len, at)
 SPARED(int, fallocate, (void *context, int fd, off_t at, off_t len), fd, at, len)
 SPARED(int, rename, (void *context, const char *from, const char *to), from, to)
-SPARED(int, sync_folder, (void *context, const char *folder), folder)
+SPARED(int, sync_dir, (void *context, const char *dir), dir)
 
 TEST_F(each_failing_allocation_is_an_error_and_loses_nothing)
 {
@@ -348,7 +348,7 @@ TEST_F(each_failing_allocation_is_an_error_and_loses_nothing)
         tested.io.pwrite = spared_pwrite;
         tested.io.fallocate = spared_fallocate;
         tested.io.rename = spared_rename;
-        tested.io.sync_folder = spared_sync_folder;
+        tested.io.sync_dir = spared_sync_dir;
         failing_alloc.nth = nth;
         err = try_open();
         for (size_t i = 0; i < COUNT(entries) && err == ERR_OK; i++) {

@@ -11,7 +11,7 @@
 #define PER_SEGMENT        ((SEGMENT_BYTES - SECTOR) / GROUP_BYTES)
 #define GROUP_HEADER_BYTES 48u
 #define HEADERS_BYTES      (GROUP_HEADER_BYTES + 32u) /* of a group and its first entry */
-#define VOTE               LOG_FOLDER "/vote"
+#define VOTE               LOG_DIR "/vote"
 #define VOTE_SLOTS         4u
 #define VOTE_BYTES         (VOTE_SLOTS * SECTOR)
 
@@ -73,7 +73,7 @@ static void restore_and_zero(uint64_t from, uint64_t to)
 static void expect_refused(void)
 {
     assert_int_equal(try_open(), ERR_CORRUPT);
-    assert_contains(tested.error.data, LOG_FOLDER "/");
+    assert_contains(tested.error.data, LOG_DIR "/");
 }
 
 /* The log must open with the entries 1 to `last`, and accept appends. */
@@ -453,7 +453,7 @@ TEST_F(a_log_opens_although_the_record_of_its_end_is_damaged)
 {
     append_groups(1, 3, 1);
     for (uint64_t at = 0, last = 3; at < SECTOR; at += 8, last++) {
-        sim_disk_flip(tested.disk, LOG_FOLDER "/end", at, 3);
+        sim_disk_flip(tested.disk, LOG_DIR "/end", at, 3);
         restart();
         assert_int_equal(tested.state.last_index, last);
         assert_int_equal(tested.state.lost_index, 0);
@@ -467,7 +467,7 @@ static int open_noting_end(void *context, const char *path, int flags, mode_t mo
 {
     int fd = sim_disk_io(tested.disk)->open(context, path, flags, mode);
 
-    end_fd = strcmp(path, LOG_FOLDER "/end") == 0 ? fd : end_fd;
+    end_fd = strcmp(path, LOG_DIR "/end") == 0 ? fd : end_fd;
     return fd;
 }
 

@@ -7,7 +7,7 @@
 
 #define SEGMENT_BYTES (16 * (uint64_t)KIB)
 #define RESERVE_BYTES (SEGMENT_BYTES / 4)
-#define RESERVE       LOG_FOLDER "/reserve"
+#define RESERVE       LOG_DIR "/reserve"
 #define VOTE_BYTES    (4 * SECTOR)
 #define UNLIMITED     0
 
@@ -286,10 +286,10 @@ TEST_F(a_start_in_place_drops_a_torn_group)
 static uint64_t total_bytes; /* 0: the file system gives no answer */
 static uint64_t free_bytes;
 
-static int report_space(void *context, const char *folder, uint64_t *out_total, uint64_t *out_free)
+static int report_space(void *context, const char *dir, uint64_t *out_total, uint64_t *out_free)
 {
     (void)context;
-    assert_string_equal(folder, LOG_FOLDER);
+    assert_string_equal(dir, LOG_DIR);
     *out_total = total_bytes;
     *out_free = free_bytes;
     errno = EIO;

@@ -12,7 +12,7 @@
 #include "common/base/clock.h"
 #include "server/log/log_internal.h"
 #include "tests/lib/log_fixture.h"
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 
 static struct log_thread *thread;
 static struct log_saved report; /* the result of the last poll */
@@ -60,7 +60,7 @@ static int disk_fdatasync(void *context, int fd)
 }
 
 /* Reports enough space unless `is_full`, however much the real machine has. */
-static int disk_space(UNUSED void *context, UNUSED const char *folder, uint64_t *out_total,
+static int disk_space(UNUSED void *context, UNUSED const char *dir, uint64_t *out_total,
                       uint64_t *out_free)
 {
     *out_total = 1000 * LOG_LOW_SPACE_BYTES;
@@ -84,7 +84,7 @@ static int setup(UNUSED void **state)
 {
     CHECK(sem_init(&woken, 0, 0) == 0);
     new_disk(/* seed */ 1, 32 * KIB);
-    tested.options.folder = temp_folder_make();
+    tested.options.dir = temp_dir_make();
     tested.io = log_io_system;
     tested.io.pwrite = disk_pwrite;
     tested.io.fallocate = disk_fallocate;
@@ -101,7 +101,7 @@ static int teardown(void **state)
     unlink_makes_room = false;
     log_thread_stop(thread);
     close_log();
-    test_folder_remove(tested.options.folder);
+    test_dir_remove(tested.options.dir);
     return free_log(state);
 }
 

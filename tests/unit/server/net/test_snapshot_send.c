@@ -6,7 +6,7 @@
 #include "server/net/snapshot_send.h"
 
 #include "common/base/clock.h"
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 
 #define RECEIVER 3u
 #define TABLE    "checkpoint/000021.sst"
@@ -47,10 +47,10 @@ void peer_conn_close_bulk(UNUSED struct peer_conn *conn)
 {
 }
 
-static enum err checkpoint(UNUSED void *context, const char *folder, uint64_t *out_index,
+static enum err checkpoint(UNUSED void *context, const char *dir, uint64_t *out_index,
                            uint64_t *out_term)
 {
-    assert_string_equal(folder, temp_path("checkpoint"));
+    assert_string_equal(dir, temp_path("checkpoint"));
     temp_mkdir("checkpoint");
     temp_write(TABLE, "offered");
     has_checkpoint = true;
@@ -106,7 +106,7 @@ static int setup(UNUSED void **state)
 
     assert_int_equal(setenv("UV_THREADPOOL_SIZE", "1", 1), 0);
     assert_int_equal(uv_loop_init(&loop), 0);
-    sender = snapshot_sender_new(&loop, NULL, temp_folder_make(), UINT32_MAX, &env);
+    sender = snapshot_sender_new(&loop, NULL, temp_dir_make(), UINT32_MAX, &env);
     want_snapshot();
     wait_until_checkpoint_begins();
     return 0;
@@ -118,7 +118,7 @@ static int teardown(UNUSED void **state)
     (void)uv_run(&loop, UV_RUN_DEFAULT);
     assert_true(snapshot_sender_is_idle(sender));
     snapshot_sender_free(sender);
-    temp_folder_remove_with("checkpoint");
+    temp_dir_remove_with("checkpoint");
     return uv_loop_close(&loop);
 }
 

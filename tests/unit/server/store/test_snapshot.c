@@ -3,7 +3,7 @@
  * Tests of snapshots as files. A snapshot replaces the store wholly or not at all, wherever the process ended.
  */
 #include "server/store/snapshot.h"
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 
 /* Returns the first word of a file, or "" if there is no such file. */
 static const char *content(const char *name)
@@ -21,7 +21,7 @@ static const char *content(const char *name)
 
 static int setup(UNUSED void **state)
 {
-    temp_folder_make();
+    temp_dir_make();
     temp_mkdir("store");
     temp_write("store/CURRENT", "old");
     return 0;
@@ -29,7 +29,7 @@ static int setup(UNUSED void **state)
 
 static int teardown(UNUSED void **state)
 {
-    temp_folder_remove_with("store store.old store.dropped incoming checkpoint incoming.complete");
+    temp_dir_remove_with("store store.old store.dropped incoming checkpoint incoming.complete");
     return 0;
 }
 
@@ -42,10 +42,10 @@ static enum err receive(uint64_t table_bytes)
     const struct snapshot snapshot = {
         .id = 9, .index = 100, .term = 3, .file_count = 2, .files = files};
 
-    assert_ok(snapshot_receive_begin(temp_folder));
+    assert_ok(snapshot_receive_begin(temp_dir));
     temp_write("incoming/CURRENT", "new");
     temp_write("incoming/000007.sst", "bytes");
-    return snapshot_receive_end(temp_folder, &snapshot);
+    return snapshot_receive_end(temp_dir, &snapshot);
 }
 
 /* Installs the snapshot as a starting replica does. Then checks the contents of the current store and of store.old. */
@@ -53,7 +53,7 @@ static void install(const char *expected_store, const char *expected_old)
 {
     struct buffer error = {0};
 
-    assert_ok(snapshot_install(temp_folder, &(bool){false}, &error));
+    assert_ok(snapshot_install(temp_dir, &(bool){false}, &error));
     assert_string_equal(content("store/CURRENT"), expected_store);
     assert_string_equal(content("store.old/CURRENT"), expected_old);
     buffer_done(&error);
@@ -64,7 +64,7 @@ TEST_F(a_complete_snapshot_replaces_the_store_once)
     assert_ok(receive(5));
     install("new", "old");
     install("new", "old"); /* The install is repeated, as after a crash just after the renames. */
-    assert_ok(snapshot_install_end(temp_folder));
+    assert_ok(snapshot_install_end(temp_dir));
     assert_false(temp_exists("store.old"));
     assert_false(temp_exists("incoming.complete"));
     assert_string_equal(content("store/000007.sst"), "bytes");
@@ -72,7 +72,7 @@ TEST_F(a_complete_snapshot_replaces_the_store_once)
 
 TEST_F(an_incomplete_snapshot_is_dropped)
 {
-    assert_ok(snapshot_receive_begin(temp_folder));
+    assert_ok(snapshot_receive_begin(temp_dir));
     temp_write("incoming/CURRENT", "ne");
     install("old", "");
     assert_false(temp_exists("incoming"));
@@ -95,22 +95,22 @@ TEST_F(a_store_left_by_an_earlier_install_is_replaced)
 
 TEST_F(a_dropped_store_is_emptied_at_each_start_and_missed_until_a_snapshot_is_complete)
 {
-    assert_false(snapshot_is_awaited(temp_folder));
-    assert_ok(snapshot_drop_store(temp_folder));
+    assert_false(snapshot_is_awaited(temp_dir));
+    assert_ok(snapshot_drop_store(temp_dir));
     install("", "");
     assert_false(temp_exists("store.dropped/CURRENT"));
     temp_mkdir("store"); /* as the start makes it */
-    assert_ok(snapshot_receive_begin(temp_folder));
+    assert_ok(snapshot_receive_begin(temp_dir));
     install("", "");
-    assert_true(snapshot_is_awaited(temp_folder));
+    assert_true(snapshot_is_awaited(temp_dir));
     assert_ok(receive(5));
     for (int crashes = 0; crashes < 2; crashes++) {
         install("new", "");
-        assert_false(snapshot_is_awaited(temp_folder));
+        assert_false(snapshot_is_awaited(temp_dir));
     }
-    assert_ok(snapshot_install_end(temp_folder));
+    assert_ok(snapshot_install_end(temp_dir));
     install("new", "");
-    assert_false(snapshot_is_awaited(temp_folder));
+    assert_false(snapshot_is_awaited(temp_dir));
 }
 
 TEST_F(a_file_of_another_size_is_not_complete)
@@ -122,7 +122,7 @@ TEST_F(a_file_of_another_size_is_not_complete)
 TEST_F(a_new_transfer_removes_the_mark_of_the_previous_one)
 {
     assert_ok(receive(5));
-    assert_ok(snapshot_receive_begin(temp_folder));
+    assert_ok(snapshot_receive_begin(temp_dir));
     assert_false(temp_exists("incoming.complete"));
     install("old", "");
 }
@@ -142,7 +142,7 @@ TEST_F(a_list_names_all_files_with_their_sizes)
     assert_int_not_equal(snapshot_list(temp_path("nothing"), &snapshot), ERR_OK);
 }
 
-TEST(names_that_could_leave_the_folder_are_refused)
+TEST(names_that_could_leave_the_directory_are_refused)
 {
     static const char *const bad[] = {"",        ".",   "..", "../x", "a/b", "/etc/passwd",
                                       ".hidden", "a b", "a\n"};

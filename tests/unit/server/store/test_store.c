@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the store on a real folder: its three layers together, freezing, and errors of opening.
+ * Tests of the store on a real directory: its three layers together, freezing, and errors of opening.
  *
  * link: -Wl,--wrap=statvfs
  */
@@ -252,7 +252,7 @@ TEST_F(the_small_tables_of_a_small_disk_cause_no_early_compaction)
         store_fixture_put(&local, "a", "v"); /* so that the tables overlap */
         mib = next_flush_mib(mib);
     }
-    assert_int_equal(glob(formatted("%s/*.sst", local.folder), 0, NULL, &found), 0);
+    assert_int_equal(glob(formatted("%s/*.sst", local.dir), 0, NULL, &found), 0);
     assert_int_equal(found.gl_pathc, 40);
     globfree(&found);
 }
@@ -366,7 +366,7 @@ TEST_F(an_entry_larger_than_the_overlay_is_written_at_once)
 
 static const char *path_of(const char *name)
 {
-    return formatted("%s/%s", local.folder, name);
+    return formatted("%s/%s", local.dir, name);
 }
 
 /* Returns the path of the only file that matches the pattern, or NULL if none does. */
@@ -401,32 +401,32 @@ TEST_F(the_store_reports_the_space_of_its_disk)
     assert_true(use.total > 0 && use.free <= use.total);
 }
 
-/* Opens a folder, which must fail with `expected`. Returns the message. */
-static const char *open_error(const char *folder, enum err expected)
+/* Opens a directory, which must fail with `expected`. Returns the message. */
+static const char *open_error(const char *dir, enum err expected)
 {
     struct store *store = NULL;
 
     buffer_clear(&local.value);
-    assert_int_equal(store_open(&(struct store_options){.folder = folder}, &store, &local.value),
+    assert_int_equal(store_open(&(struct store_options){.dir = dir}, &store, &local.value),
                      expected);
     assert_null(store);
     return (const char *)local.value.data;
 }
 
-TEST_F(a_folder_in_use_by_this_or_another_process_is_refused)
+TEST_F(a_directory_in_use_by_this_or_another_process_is_refused)
 {
-    const char *message = formatted("data directory %s is in use by another quorumd", local.folder);
+    const char *message = formatted("data directory %s is in use by another quorumd", local.dir);
 
     skip_if_emulated();
-    assert_contains(open_error(local.folder, ERR_BUSY), message);
+    assert_contains(open_error(local.dir, ERR_BUSY), message);
     store_fixture_close(&local);
     pid_t child = store_fixture_spawn(&local, "hold", /* bytes */ 1);
-    assert_contains(open_error(local.folder, ERR_BUSY), message);
+    assert_contains(open_error(local.dir, ERR_BUSY), message);
     store_fixture_kill(&local, child);
     store_fixture_open(&local);
 }
 
-TEST_F(a_folder_that_cannot_be_written_is_refused)
+TEST_F(a_directory_that_cannot_be_written_is_refused)
 {
     uid_t user = geteuid();
 
@@ -436,36 +436,36 @@ TEST_F(a_folder_that_cannot_be_written_is_refused)
                     "cannot make the data directory /dev/null/x");
 
     /* Root may write everywhere, so root runs this part as `nobody`. That user may already be refused at a parent
-     * folder, so only a part of the message is checked. */
-    assert_int_equal(chmod(local.folder, 0555), 0);
+     * directory, so only a part of the message is checked. */
+    assert_int_equal(chmod(local.dir, 0555), 0);
     assert_int_equal(seteuid(user == 0 ? 65534 : user), 0);
-    const char *message = open_error(local.folder, ERR_IO);
+    const char *message = open_error(local.dir, ERR_IO);
     assert_int_equal(seteuid(user), 0);
     assert_contains(message, "the data directory");
     assert_contains(message, strerror(EACCES));
-    assert_int_equal(chmod(local.folder, 0700), 0);
+    assert_int_equal(chmod(local.dir, 0700), 0);
     store_fixture_open(&local);
 }
 
-TEST_F(a_missing_folder_is_made)
+TEST_F(a_missing_directory_is_made)
 {
     struct store *store = NULL;
     struct stat attr;
 
-    assert_ok(store_open(&(struct store_options){.folder = path_of("new")}, &store, &local.value));
+    assert_ok(store_open(&(struct store_options){.dir = path_of("new")}, &store, &local.value));
     store_close(store);
     assert_int_equal(stat(path_of("new"), &attr), 0);
     assert_int_equal(attr.st_mode & 0777, 0700);
 }
 
-TEST_F(a_damaged_folder_is_refused)
+TEST_F(a_damaged_directory_is_refused)
 {
     store_fixture_put(&local, "k", "v");
     store_fixture_close(&local);
     assert_int_equal(rename(path_of("CURRENT"), path_of("saved")), 0);
-    assert_contains(open_error(local.folder, ERR_CORRUPT), "it has tables but no CURRENT");
+    assert_contains(open_error(local.dir, ERR_CORRUPT), "it has tables but no CURRENT");
     test_file_write(path_of("CURRENT"), "nonsense\n", 9);
-    assert_contains(open_error(local.folder, ERR_CORRUPT), "cannot open the data directory");
+    assert_contains(open_error(local.dir, ERR_CORRUPT), "cannot open the data directory");
     assert_int_equal(rename(path_of("saved"), path_of("CURRENT")), 0);
     store_fixture_open(&local);
     assert_string_equal(store_fixture_get(&local, "k"), "v");
@@ -515,7 +515,7 @@ TEST_F(a_start_reads_the_files_into_memory)
     assert_int_equal(close(fd), 0);
 }
 
-/* With arguments, this program is the child of store_fixture_spawn. It keeps the folder open until it is killed. */
+/* With arguments, this program is the child of store_fixture_spawn. It keeps the directory open until it is killed. */
 int main(int argc, char **argv)
 {
     if (argc == 1) {

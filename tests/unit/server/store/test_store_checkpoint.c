@@ -4,7 +4,7 @@
  * whatever is applied meanwhile.
  */
 #include "tests/lib/store_fixture.h"
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 
 #define ROUNDS 50u
 #define ITERATIONS_MAX \
@@ -17,7 +17,7 @@ static unsigned seed;
 
 static int setup(UNUSED void **state)
 {
-    temp_folder_make();
+    temp_dir_make();
     store_fixture_init_at(&local, temp_path("store"));
     store_fixture_open(&local);
     model = omap_new();
@@ -28,7 +28,7 @@ static int setup(UNUSED void **state)
 static int teardown(UNUSED void **state)
 {
     store_fixture_done(&local);
-    test_folder_remove(temp_folder);
+    test_dir_remove(temp_dir);
     omap_free(model);
     return 0;
 }
@@ -64,8 +64,8 @@ static enum err wait_for_checkpoint(void)
     return err;
 }
 
-/* Checks that the store holds the current rows, and that the folder `copy` holds the rows from the start of the
- * checkpoint. Then removes that folder. */
+/* Checks that the store holds the current rows, and that the directory `copy` holds the rows from the start of the
+ * checkpoint. Then removes that directory. */
 static void expect_checkpoint(void)
 {
     struct store_fixture copy;

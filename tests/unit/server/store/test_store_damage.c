@@ -8,13 +8,13 @@
 
 #include "server/store/database_internal.h"
 
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 
 #define FILES 3u
 
 static struct database *open_database(void)
 {
-    const struct store_options options = {.folder = temp_folder};
+    const struct store_options options = {.dir = temp_dir};
     struct database *database = NULL;
     struct buffer error = {0};
 
@@ -67,7 +67,7 @@ TEST(a_scan_does_not_skip_a_table_whose_first_block_is_bad)
 {
     glob_t tables;
 
-    temp_folder_make();
+    temp_dir_make();
     write_tables();
     assert_int_equal(scan(), 0);
     assert_int_equal(glob(temp_path("*.sst"), 0, NULL, &tables), 0);
@@ -77,5 +77,5 @@ TEST(a_scan_does_not_skip_a_table_whose_first_block_is_bad)
     assert_int_equal(close(fd), 0);
     assert_int_equal(scan(), 1);
     globfree(&tables);
-    test_folder_remove(temp_folder);
+    test_dir_remove(temp_dir);
 }

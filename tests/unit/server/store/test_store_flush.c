@@ -10,7 +10,7 @@
 #include <sys/wait.h>
 
 #include "server/store/database.h"
-#include "tests/lib/temp_folder.h"
+#include "tests/lib/temp_dir.h"
 
 #define ROWS      100u
 #define STEPS_MIN 4   /* a table and a MANIFEST are written and synced */
@@ -67,7 +67,7 @@ int fdatasync(int fildes)
 
 static struct database *open_database(void)
 {
-    const struct store_options options = {.folder = temp_folder, .write_buffer_bytes = MIB};
+    const struct store_options options = {.dir = temp_dir, .write_buffer_bytes = MIB};
     struct database *database = NULL;
     struct buffer error = {0};
 
@@ -164,12 +164,12 @@ static void hit_each_step(enum fault kind)
 
     fault = kind;
     for (faulty_step = 1; status == WAS_HIT; faulty_step++) {
-        temp_folder_make();
+        temp_dir_make();
         status = in_child(write_with_fault);
         assert_in_range(status, NOT_HIT, WAS_HIT);
         bool may_be_old = status == WAS_HIT && kind != BRIEFLY_FULL;
         assert_in_range(in_child(read_version), may_be_old ? OLD : NEW, NEW);
-        test_folder_remove(temp_folder);
+        test_dir_remove(temp_dir);
     }
     assert_true(faulty_step > STEPS_MIN);
 }
@@ -191,8 +191,8 @@ TEST(a_write_that_found_the_disk_full_at_any_step_succeeds_after_reopening)
 
 TEST(a_table_survives_the_removal_of_its_second_name)
 {
-    temp_folder_make();
+    temp_dir_make();
     assert_int_equal(in_child(leave_second_name), 0);
     assert_int_equal(in_child(read_version), OLD);
-    test_folder_remove(temp_folder);
+    test_dir_remove(temp_dir);
 }

@@ -132,9 +132,9 @@ static unsigned number_of(const char *text)
 }
 
 /* The child applies entries until it is killed, and writes a byte to stdout for each. */
-static int write_until_killed(const char *folder, unsigned base)
+static int write_until_killed(const char *dir, unsigned base)
 {
-    store_fixture_init_at(&local, folder);
+    store_fixture_init_at(&local, dir);
     store_fixture_open(&local);
     unsigned number = number_of(store_fixture_get(&local, COUNTER));
     for (uint64_t iteration = 1;; iteration++) {

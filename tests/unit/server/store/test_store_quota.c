@@ -92,7 +92,7 @@ TEST(a_checkpoint_that_exceeds_the_quota_fails_and_does_not_wait)
     store_fixture_open(&fixture);
     store_fixture_put(&fixture, "a", value_of(0));
     is_over_quota = true;
-    assert_ok(store_checkpoint_start(fixture.store, formatted("%s/checkpoint", fixture.folder)));
+    assert_ok(store_checkpoint_start(fixture.store, formatted("%s/checkpoint", fixture.dir)));
     wait_until_blocked(&fixture, /* has_space */ false);
     assert_true(store_checkpoint_poll(fixture.store, &err));
     assert_int_equal(err, ERR_NO_SPACE);
@@ -110,7 +110,7 @@ TEST(a_write_behind_a_blocked_flush_reports_a_busy_disk_and_not_a_full_one)
     uint8_t key = 0;
 
     store_fixture_init(&fixture);
-    const struct store_options options = {.folder = fixture.folder, .write_buffer_bytes = 64 * KIB};
+    const struct store_options options = {.dir = fixture.dir, .write_buffer_bytes = 64 * KIB};
     assert_ok(database_open(&options, &database, &fixture.value));
     (void)pthread_mutex_lock(&gate);
     while (err == ERR_OK && ++key <= 20) {

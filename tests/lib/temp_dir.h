@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A temporary folder for one test at a time. Names of files are relative to it.
+ * A temporary directory for one test at a time. Names of files are relative to it.
  */
 #pragma once
 
@@ -10,19 +10,19 @@
 #include "tests/lib/asserts.h"
 #include "tests/lib/files.h"
 
-static char temp_folder[32];
+static char temp_dir[32];
 
-static inline const char *temp_folder_make(void)
+static inline const char *temp_dir_make(void)
 {
-    (void)snprintf(temp_folder, sizeof(temp_folder), "/tmp/quorumfs-test.XXXXXX");
-    CHECK(mkdtemp(temp_folder) != NULL);
-    return temp_folder;
+    (void)snprintf(temp_dir, sizeof(temp_dir), "/tmp/quorumfs-test.XXXXXX");
+    CHECK(mkdtemp(temp_dir) != NULL);
+    return temp_dir;
 }
 
-/* Returns the path of a file in the folder. It stays valid as long as a result of `formatted`. */
+/* Returns the path of a file in the directory. It stays valid as long as a result of `formatted`. */
 static inline const char *temp_path(const char *name)
 {
-    return formatted("%s/%s", temp_folder, name);
+    return formatted("%s/%s", temp_dir, name);
 }
 
 static inline bool temp_exists(const char *name)
@@ -35,17 +35,17 @@ static inline void temp_mkdir(const char *name)
     assert_int_equal(mkdir(temp_path(name), 0700), 0);
 }
 
-/* Removes the folder. It may hold only the given names, which are separated by blanks. */
-static inline void temp_folder_remove_with(const char *names)
+/* Removes the directory. It may hold only the given names, which are separated by blanks. */
+static inline void temp_dir_remove_with(const char *names)
 {
     char name[64];
 
     for (int len = 0; sscanf(names, "%63s%n", name, &len) == 1; names += len) {
         if (temp_exists(name)) {
-            test_folder_remove(temp_path(name));
+            test_dir_remove(temp_path(name));
         }
     }
-    assert_int_equal(rmdir(temp_folder), 0);
+    assert_int_equal(rmdir(temp_dir), 0);
 }
 
 static inline void temp_write(const char *name, const char *text)

@@ -8,27 +8,28 @@
 
 /* The caller sets subtree.top to the local path, may set subtree.excludes, skips_version_control and key_file,
  * and zeroes the rest. */
-struct folder {
+struct local_tree {
     /* Each name is a node of its own, with an ino that no node of the tree has. A file SUBTREE_DATA_NAME is the data of
      * its directory. */
     struct subtree subtree;
     bool skips_version_control; /* leave out .git and its like */
     const char *key_file;       /* leave out files with its content, and warn of them */
     size_t key_bytes;
-    /* subtree.top; for a directory, with its links resolved when folder_read began */
+    /* subtree.top; for a directory, with its links resolved when local_tree_read began */
     char *real_top;
     const char *why; /* after ERR_IO: what is wrong with the local path subtree.path */
 };
 
 /* Reads the names, metadata and access ACLs. Follows symbolic links only on the way to the top, and only once. Fails with ERR_IO, ERR_MEMORY, or ERR_TOO_BIG
  * if there are more than SUBTREE_NODES_MAX nodes. */
-enum err folder_read(struct folder *folder);
-void folder_done(struct folder *folder);
+enum err local_tree_read(struct local_tree *local);
+void local_tree_done(struct local_tree *local);
 
 /* Sets `out` to the chunk with this number of a node's data. Fails with ERR_MEMORY, or with ERR_IO if the file cannot be
- * read or has changed since folder_read. */
-enum err folder_chunk(struct folder *folder, const struct subtree_node *node, uint32_t number,
-                      struct buffer *out);
+ * read or has changed since local_tree_read. */
+enum err local_tree_chunk(struct local_tree *local, const struct subtree_node *node,
+                          uint32_t number, struct buffer *out);
 
 /* The same for all of a node's data. */
-enum err folder_data(struct folder *folder, const struct subtree_node *node, struct buffer *out);
+enum err local_tree_data(struct local_tree *local, const struct subtree_node *node,
+                         struct buffer *out);

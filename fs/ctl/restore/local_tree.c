@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads a local directory. See folder.h.
+ * Reads a local directory. See local_tree.h.
  *
  * Invariants:
  *   1. An entry that cannot be read is an error. If it were left out, `put --delete` would remove it from the tree.
  *   2. All names and data are those of one moment. Each node is examined again after the walk, and each file whenever its
  *      data is read. Sizes and mtimes alone would not do, because reproducible builds give all files the same mtime.
  */
-#include "fs/ctl/restore/folder.h"
+#include "fs/ctl/restore/local_tree.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -35,9 +35,9 @@ static const char *const version_control[] = {
     "_darcs", "CVS", "RCS",  "SCCS", ".fslckout", "_FOSSIL_",
 };
 
-static enum err fail(struct folder *folder, const char *why)
+static enum err fail(struct local_tree *local, const char *why)
 {
-    folder->why = why;
+    local->why = why;
     return ERR_IO;
 }
 
@@ -55,22 +55,22 @@ static uint64_t stamp_of(const struct stat *status)
 
 /* ---- names ---- */
 
-static enum err read_target(struct folder *folder, const char *path, struct subtree_node *node)
+static enum err read_target(struct local_tree *local, const char *path, struct subtree_node *node)
 {
     char target[PATH_BYTES_MAX];
     ssize_t len = readlink(path, target, sizeof target);
 
     if (len < 0) {
-        return fail(folder, strerror(errno));
+        return fail(local, strerror(errno));
     }
     node->attr.data_bytes = (uint64_t)len;
     node->target = strndup(target, (size_t)len);
     return node->target != NULL ? ERR_OK : ERR_MEMORY;
 }
 
-static enum err add_entry(struct folder *folder, FTSENT *entry)
+static enum err add_entry(struct local_tree *local, FTSENT *entry)
 {
-    struct subtree *subtree = &folder->subtree;
+    struct subtree *subtree = &local->subtree;
     const struct stat *status = entry->fts_statp;
     bool is_top = entry->fts_level == FTS_ROOTLEVEL;
     size_t dir = is_top ? 0 : (size_t)entry->fts_parent->fts_number;
@@ -87,7 +87,7 @@ static enum err add_entry(struct folder *folder, FTSENT *entry)
     }
     if (!is_top && (strcmp(entry->fts_name, SUBTREE_DATA_NAME) == 0 ||
                     strcmp(entry->fts_name, ".quorumfs") == 0)) {
-        return fail(folder, "mounts reserve this name: rename or remove it");
+        return fail(local, "mounts reserve this name: rename or remove it");
     }
     if (S_ISREG(status->st_mode)) {
         attr.data_bytes = (uint64_t)status->st_size;
@@ -106,30 +106,30 @@ static enum err add_entry(struct folder *folder, FTSENT *entry)
     node->stamp = stamp_of(status);
     node->data_stamp = node->stamp;
     if (S_ISLNK(status->st_mode)) {
-        return read_target(folder, entry->fts_accpath, node);
+        return read_target(local, entry->fts_accpath, node);
     }
     return permissions_read_local(entry->fts_accpath, &node->acl) ? ERR_OK
-                                                                  : fail(folder, strerror(errno));
+                                                                  : fail(local, strerror(errno));
 }
 
 /* Returns the path of an entry in the form of subtree_node.path. */
-static const char *path_below(const struct folder *folder, const FTSENT *entry)
+static const char *path_below(const struct local_tree *local, const FTSENT *entry)
 {
-    size_t top_len = strcmp(folder->real_top, "/") != 0 ? strlen(folder->real_top) : 0;
+    size_t top_len = strcmp(local->real_top, "/") != 0 ? strlen(local->real_top) : 0;
 
     return entry->fts_level != FTS_ROOTLEVEL ? entry->fts_path + top_len : "";
 }
 
-static bool is_left_out(const struct folder *folder, const FTSENT *entry)
+static bool is_left_out(const struct local_tree *local, const FTSENT *entry)
 {
-    bool looks = folder->skips_version_control && entry->fts_level != FTS_ROOTLEVEL;
+    bool looks = local->skips_version_control && entry->fts_level != FTS_ROOTLEVEL;
 
     for (size_t i = 0; looks && i < sizeof version_control / sizeof version_control[0]; i++) {
         if (strcmp(entry->fts_name, version_control[i]) == 0) {
             return true;
         }
     }
-    return subtree_excludes(&folder->subtree, path_below(folder, entry),
+    return subtree_excludes(&local->subtree, path_below(local, entry),
                             /* is_dir */ entry->fts_info == FTS_D);
 }
 
@@ -141,35 +141,35 @@ static bool read_small(const char *name, size_t len, char out[static KEY_FILE_BY
 }
 
 /* Compares the content, so that a copy of the key stays behind too. */
-static bool is_key_in_use(const struct folder *folder, const FTSENT *entry)
+static bool is_key_in_use(const struct local_tree *local, const FTSENT *entry)
 {
     char key[KEY_FILE_BYTES];
     char data[KEY_FILE_BYTES];
-    size_t len = folder->key_bytes;
+    size_t len = local->key_bytes;
 
     if (len == 0 || entry->fts_info != FTS_F || entry->fts_level == FTS_ROOTLEVEL ||
         (size_t)entry->fts_statp->st_size != len) {
         return false;
     }
-    bool is_key = read_small(folder->key_file, len, key) &&
+    bool is_key = read_small(local->key_file, len, key) &&
                   read_small(entry->fts_accpath, len, data) && memcmp(key, data, len) == 0;
     explicit_bzero(key, sizeof key);
     explicit_bzero(data, sizeof data);
     return is_key;
 }
 
-static enum err take_entry(struct folder *folder, FTS *walk, FTSENT *entry)
+static enum err take_entry(struct local_tree *local, FTS *walk, FTSENT *entry)
 {
-    struct subtree *subtree = &folder->subtree;
+    struct subtree *subtree = &local->subtree;
 
-    if (is_left_out(folder, entry)) {
+    if (is_left_out(local, entry)) {
         (void)fts_set(walk, entry, FTS_SKIP);
         return ERR_OK;
     }
-    if (subtree_join(subtree->top, path_below(folder, entry), &subtree->path) != ERR_OK) {
+    if (subtree_join(subtree->top, path_below(local, entry), &subtree->path) != ERR_OK) {
         return ERR_MEMORY;
     }
-    if (is_key_in_use(folder, entry)) {
+    if (is_key_in_use(local, entry)) {
         (void)fprintf(stderr,
                       "quorumctl: %s: warning: %s is not copied, because it is the key in use\n",
                       subtree->ctl->command->name, ESCAPED(subtree->path));
@@ -181,94 +181,93 @@ static enum err take_entry(struct folder *folder, FTS *walk, FTSENT *entry)
     case FTS_DNR:
     case FTS_ERR:
     case FTS_NS:
-        return fail(folder, strerror(entry->fts_errno));
+        return fail(local, strerror(entry->fts_errno));
     case FTS_DC:
-        return fail(folder, strerror(ELOOP));
+        return fail(local, strerror(ELOOP));
     case FTS_SLNONE:
-        return fail(folder, strerror(ENOENT));
+        return fail(local, strerror(ENOENT));
     default:
-        return add_entry(folder, entry);
+        return add_entry(local, entry);
     }
 }
 
 /* Sets `out` to the real path of a node, or of the file with its data. Sets subtree.path to the path for messages. */
-static enum err locate(struct folder *folder, const struct subtree_node *node, bool of_data,
+static enum err locate(struct local_tree *local, const struct subtree_node *node, bool of_data,
                        struct buffer *out)
 {
     const char *name = of_data && subtree_is_dir(node) ? "/" SUBTREE_DATA_NAME : "";
-    struct buffer *shown = &folder->subtree.path;
-    enum err err = subtree_join(folder->subtree.top, node->path, shown);
+    struct buffer *shown = &local->subtree.path;
+    enum err err = subtree_join(local->subtree.top, node->path, shown);
 
     if (err == ERR_OK) {
         err = buffer_printf(shown, "%s", name);
     }
-    return err == ERR_OK ? buffer_printf(out, "%s%s%s", folder->real_top, node->path, name) : err;
+    return err == ERR_OK ? buffer_printf(out, "%s%s%s", local->real_top, node->path, name) : err;
 }
 
-static enum err examine_again(struct folder *folder)
+static enum err examine_again(struct local_tree *local)
 {
     struct buffer path = {0};
     struct stat status;
     enum err err = ERR_OK;
 
-    for (size_t i = 0; err == ERR_OK && i < folder->subtree.count; i++) {
-        const struct subtree_node *node = &folder->subtree.nodes[i];
+    for (size_t i = 0; err == ERR_OK && i < local->subtree.count; i++) {
+        const struct subtree_node *node = &local->subtree.nodes[i];
         buffer_clear(&path);
-        err = locate(folder, node, /* of_data */ false, &path);
+        err = locate(local, node, /* of_data */ false, &path);
         if (err == ERR_OK && (fstatat(AT_FDCWD, (const char *)path.data, &status,
                                       i != 0 ? AT_SYMLINK_NOFOLLOW : 0) != 0 ||
                               stamp_of(&status) != node->stamp)) {
-            err = fail(folder, CHANGED);
+            err = fail(local, CHANGED);
         }
     }
     buffer_done(&path);
     return err;
 }
 
-enum err folder_read(struct folder *folder)
+enum err local_tree_read(struct local_tree *local)
 {
-    struct subtree *subtree = &folder->subtree;
+    struct subtree *subtree = &local->subtree;
     enum err err = subtree_join(subtree->top, "", &subtree->path);
 
     if (err != ERR_OK) {
         return err;
     }
     struct stat status;
-    if (folder->key_file != NULL && stat(folder->key_file, &status) == 0 &&
-        S_ISREG(status.st_mode)) {
-        folder->key_bytes = (size_t)status.st_size;
+    if (local->key_file != NULL && stat(local->key_file, &status) == 0 && S_ISREG(status.st_mode)) {
+        local->key_bytes = (size_t)status.st_size;
     }
     /* A file needs no real path, and one behind /dev/stdin might have none. */
     bool is_dir = stat(subtree->top, &status) == 0 && S_ISDIR(status.st_mode);
-    folder->real_top = is_dir ? realpath(subtree->top, NULL) : strdup(subtree->top);
-    char *tops[] = {folder->real_top, NULL};
+    local->real_top = is_dir ? realpath(subtree->top, NULL) : strdup(subtree->top);
+    char *tops[] = {local->real_top, NULL};
     FTS *walk =
         tops[0] != NULL ? fts_open(tops, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL) : NULL;
     if (walk == NULL) {
-        return fail(folder, strerror(errno));
+        return fail(local, strerror(errno));
     }
     for (FTSENT *entry = NULL; err == ERR_OK;) {
         errno = 0;
         if ((entry = fts_read(walk)) == NULL) {
-            err = errno != 0 ? fail(folder, strerror(errno)) : subtree_arrange(subtree);
+            err = errno != 0 ? fail(local, strerror(errno)) : subtree_arrange(subtree);
             break;
         }
-        err = take_entry(folder, walk, entry);
+        err = take_entry(local, walk, entry);
     }
     (void)fts_close(walk);
-    return err == ERR_OK ? examine_again(folder) : err;
+    return err == ERR_OK ? examine_again(local) : err;
 }
 
-void folder_done(struct folder *folder)
+void local_tree_done(struct local_tree *local)
 {
-    subtree_done(&folder->subtree);
-    free(folder->real_top);
-    folder->real_top = NULL;
+    subtree_done(&local->subtree);
+    free(local->real_top);
+    local->real_top = NULL;
 }
 
 /* ---- data ---- */
 
-static enum err read_open_file(struct folder *folder, int fd, const struct subtree_node *node,
+static enum err read_open_file(struct local_tree *local, int fd, const struct subtree_node *node,
                                uint64_t at, struct buffer *out)
 {
     size_t len = MIN(node->attr.data_bytes - at, DATA_CHUNK_BYTES);
@@ -283,25 +282,25 @@ static enum err read_open_file(struct folder *folder, int fd, const struct subtr
         out->len += count > 0 ? (size_t)count : 0;
     }
     if (count < 0 || fstat(fd, &status) != 0) {
-        return fail(folder, strerror(errno));
+        return fail(local, strerror(errno));
     }
     bool is_same = out->len == len && stamp_of(&status) == node->data_stamp;
-    return is_same ? ERR_OK : fail(folder, CHANGED);
+    return is_same ? ERR_OK : fail(local, CHANGED);
 }
 
-enum err folder_chunk(struct folder *folder, const struct subtree_node *node, uint32_t number,
-                      struct buffer *out)
+enum err local_tree_chunk(struct local_tree *local, const struct subtree_node *node,
+                          uint32_t number, struct buffer *out)
 {
     struct buffer path = {0};
-    enum err err = locate(folder, node, /* of_data */ true, &path);
+    enum err err = locate(local, node, /* of_data */ true, &path);
 
     buffer_clear(out);
     if (err == ERR_OK) {
         /* O_NONBLOCK, in case a fifo has replaced the file. */
         int fd = open((const char *)path.data,
                       O_RDONLY | O_CLOEXEC | O_NONBLOCK | (node->path[0] != '\0' ? O_NOFOLLOW : 0));
-        err = fd >= 0 ? read_open_file(folder, fd, node, (uint64_t)number * DATA_CHUNK_BYTES, out)
-                      : fail(folder, strerror(errno));
+        err = fd >= 0 ? read_open_file(local, fd, node, (uint64_t)number * DATA_CHUNK_BYTES, out)
+                      : fail(local, strerror(errno));
         if (fd >= 0) {
             (void)close(fd);
         }
@@ -310,7 +309,8 @@ enum err folder_chunk(struct folder *folder, const struct subtree_node *node, ui
     return err;
 }
 
-enum err folder_data(struct folder *folder, const struct subtree_node *node, struct buffer *out)
+enum err local_tree_data(struct local_tree *local, const struct subtree_node *node,
+                         struct buffer *out)
 {
     struct buffer chunk = {0};
     enum err err = ERR_OK;
@@ -318,7 +318,7 @@ enum err folder_data(struct folder *folder, const struct subtree_node *node, str
     buffer_clear(out);
     for (uint32_t i = 0; err == ERR_OK && (uint64_t)i * DATA_CHUNK_BYTES < node->attr.data_bytes;
          i++) {
-        err = folder_chunk(folder, node, i, &chunk);
+        err = local_tree_chunk(local, node, i, &chunk);
         if (err == ERR_OK) {
             err = buffer_append(out, chunk.data, chunk.len);
         }

@@ -5,7 +5,7 @@
  * Invariant: bytes are erased only after the appended ones are durable, and the file is replaced only by a synced file.
  * So a crash can damage only the last change.
  */
-#include "fs/mount/mirror/folder.h"
+#include "fs/mount/mirror/mirror_dir.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -29,15 +29,15 @@
 #define LOCK_WAIT_MS 3000u
 #define LOCK_STEP_MS 10u
 
-struct folder {
+struct mirror_dir {
     const char *path;
     const char *mountpoint;
     bool is_writing;
     bool has_thread;
     pthread_t thread;
     /* The thread owns these fields while it runs. */
-    int fd; /* -1 while the folder cannot be used */
-    struct folder_change change;
+    int fd; /* -1 while the directory cannot be used */
+    struct mirror_dir_change change;
     int write_errno;
     struct stat file; /* as it was last read or written; st_nlink is 0 if there is none */
 };
@@ -64,11 +64,11 @@ static bool wait_for_lock(int fd)
     return true;
 }
 
-/* Returns NULL, or the reason why the open folder cannot be used; errno is then set too. */
-static const char *check_folder(const struct folder *folder, int fd)
+/* Returns NULL, or the reason why the open directory cannot be used; errno is then set too. */
+static const char *check_dir(const struct mirror_dir *dir, int fd)
 {
     struct stat status;
-    if (is_below(folder->path, folder->mountpoint)) {
+    if (is_below(dir->path, dir->mountpoint)) {
         errno = EDEADLK;
         return "it lies below the mount point; name a directory on a local disk";
     }
@@ -83,13 +83,13 @@ static const char *check_folder(const struct folder *folder, int fd)
     return (status.st_mode & 077) != 0 && fchmod(fd, 0700) != 0 ? strerror(errno) : NULL;
 }
 
-/* Sets folder->fd. Returns NULL, or the reason why the folder cannot be used; errno is then set too. */
-static const char *open_path(struct folder *folder)
+/* Sets directory->fd. Returns NULL, or the reason why the directory cannot be used; errno is then set too. */
+static const char *open_path(struct mirror_dir *dir)
 {
-    const char *path = folder->path;
+    const char *path = dir->path;
     bool is_new = mkdir(path, 0700) == 0;
     int fd = is_new || errno == EEXIST ? open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-    const char *reason = fd < 0 ? strerror(errno) : check_folder(folder, fd);
+    const char *reason = fd < 0 ? strerror(errno) : check_dir(dir, fd);
     if (reason == NULL && is_new && disk_sync_parent(path) != 0) {
         reason = strerror(errno);
     }
@@ -97,8 +97,8 @@ static const char *open_path(struct folder *folder)
     if (reason != NULL && is_new) {
         (void)rmdir(path);
     }
-    (void)disk_close(folder->fd, 0);
-    folder->fd = reason == NULL ? fd : disk_close(fd, -1);
+    (void)disk_close(dir->fd, 0);
+    dir->fd = reason == NULL ? fd : disk_close(fd, -1);
     errno = open_errno;
     return reason;
 }
@@ -109,54 +109,54 @@ static bool is_fault_of_disk(int number)
            number == EUCLEAN;
 }
 
-enum err folder_open(const char *path, const char *mountpoint, bool is_required,
-                     struct folder **out, struct buffer *error)
+enum err mirror_dir_open(const char *path, const char *mountpoint, bool is_required,
+                         struct mirror_dir **out, struct buffer *error)
 {
-    struct folder *folder = malloc(sizeof *folder);
-    if (folder == NULL) {
+    struct mirror_dir *dir = malloc(sizeof *dir);
+    if (dir == NULL) {
         return ERR_MEMORY;
     }
-    *folder = (struct folder){.path = path, .mountpoint = mountpoint, .fd = -1};
-    const char *reason = open_path(folder);
+    *dir = (struct mirror_dir){.path = path, .mountpoint = mountpoint, .fd = -1};
+    const char *reason = open_path(dir);
     is_required = is_required && (reason == NULL || !is_fault_of_disk(errno));
-    if (is_required && reason == NULL && !wait_for_lock(folder->fd)) {
+    if (is_required && reason == NULL && !wait_for_lock(dir->fd)) {
         reason = "another mount is using it; give each mount its own directory";
     }
     if (is_required && reason != NULL) {
         (void)buffer_printf(error, "cannot keep the mirror in '%s': %s", path, reason);
-        folder_close(folder);
+        mirror_dir_close(dir);
         return ERR_CONFIG;
     }
-    *out = folder;
+    *out = dir;
     return ERR_OK;
 }
 
-void folder_close(struct folder *folder)
+void mirror_dir_close(struct mirror_dir *dir)
 {
     int write_errno = 0;
-    if (folder != NULL) {
-        (void)folder_write_ended(folder, true /* waits */, &write_errno);
-        (void)disk_close(folder->fd, 0);
-        free(folder);
+    if (dir != NULL) {
+        (void)mirror_dir_write_ended(dir, true /* waits */, &write_errno);
+        (void)disk_close(dir->fd, 0);
+        free(dir);
     }
 }
 
 /* ---- reading ---- */
 
-int folder_load(struct folder *folder, struct buffer *out)
+int mirror_dir_load(struct mirror_dir *dir, struct buffer *out)
 {
     struct stat status;
-    if (folder->fd < 0) {
+    if (dir->fd < 0) {
         return ENOENT;
     }
-    int fd = openat(folder->fd, FILE_NAME, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    int fd = openat(dir->fd, FILE_NAME, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &status) != 0) {
         return disk_close(fd, errno);
     }
     if (!S_ISREG(status.st_mode) || status.st_uid != geteuid()) {
         return disk_close(fd, EPERM);
     }
-    folder->file = status;
+    dir->file = status;
     size_t end = out->len + (size_t)status.st_size;
     if (end > out->len && buffer_reserve(out, end - out->len) == NULL) {
         return disk_close(fd, ENOMEM);
@@ -174,34 +174,33 @@ int folder_load(struct folder *folder, struct buffer *out)
 
 /* ---- writing ---- */
 
-bool folder_has_lost_file(struct folder *folder)
+bool mirror_dir_has_lost_file(struct mirror_dir *dir)
 {
-    const struct stat *known = &folder->file;
+    const struct stat *known = &dir->file;
     struct stat now;
     if (known->st_nlink == 0 ||
-        (fstatat(folder->fd, FILE_NAME, &now, AT_SYMLINK_NOFOLLOW) == 0 &&
+        (fstatat(dir->fd, FILE_NAME, &now, AT_SYMLINK_NOFOLLOW) == 0 &&
          now.st_ino == known->st_ino && now.st_size == known->st_size &&
          now.st_uid == known->st_uid && now.st_mtim.tv_sec == known->st_mtim.tv_sec &&
          now.st_mtim.tv_nsec == known->st_mtim.tv_nsec)) {
         return false;
     }
-    folder->file.st_nlink = 0;
+    dir->file.st_nlink = 0;
     return true;
 }
 
 /* Notes the state of the file after a write. Fails if somebody else has changed its length meanwhile. */
-static bool note_written(struct folder *folder)
+static bool note_written(struct mirror_dir *dir)
 {
-    off_t length =
-        (folder->change.is_whole ? 0 : folder->file.st_size) + (off_t)folder->change.bytes.len;
-    if (fstatat(folder->fd, FILE_NAME, &folder->file, AT_SYMLINK_NOFOLLOW) != 0) {
+    off_t length = (dir->change.is_whole ? 0 : dir->file.st_size) + (off_t)dir->change.bytes.len;
+    if (fstatat(dir->fd, FILE_NAME, &dir->file, AT_SYMLINK_NOFOLLOW) != 0) {
         return false;
     }
     errno = ESTALE;
-    return folder->file.st_size == length;
+    return dir->file.st_size == length;
 }
 
-static int erase(int fd, const struct folder_range *range)
+static int erase(int fd, const struct mirror_dir_range *range)
 {
     static const uint8_t zeros[4096];
     int result = lseek(fd, (off_t)range->offset, SEEK_SET) < 0 ? -1 : 0;
@@ -211,12 +210,12 @@ static int erase(int fd, const struct folder_range *range)
     return result;
 }
 
-static int append(const struct folder *folder)
+static int append(const struct mirror_dir *dir)
 {
-    const struct folder_change *change = &folder->change;
-    const struct folder_range *ranges = (const void *)change->erased.data;
+    const struct mirror_dir_change *change = &dir->change;
+    const struct mirror_dir_range *ranges = (const void *)change->erased.data;
     size_t count = change->erased.len / sizeof *ranges;
-    int fd = openat(folder->fd, FILE_NAME, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
+    int fd = openat(dir->fd, FILE_NAME, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
     bool is_good = fd >= 0 && lseek(fd, 0, SEEK_END) >= 0 &&
                    disk_write_all(fd, change->bytes.data, change->bytes.len) == 0 &&
                    fdatasync(fd) == 0;
@@ -226,88 +225,85 @@ static int append(const struct folder *folder)
     return disk_close(fd, is_good && (count == 0 || fdatasync(fd) == 0) ? 0 : -1);
 }
 
-static int keep_former(const struct folder *folder)
+static int keep_former(const struct mirror_dir *dir)
 {
-    const char *name = folder->change.kept_as;
-    return name[0] == '\0' || renameat(folder->fd, FILE_NAME, folder->fd, name) == 0 ||
-                   errno == ENOENT
+    const char *name = dir->change.kept_as;
+    return name[0] == '\0' || renameat(dir->fd, FILE_NAME, dir->fd, name) == 0 || errno == ENOENT
                ? 0
                : -1;
 }
 
-static int replace(const struct folder *folder)
+static int replace(const struct mirror_dir *dir)
 {
-    (void)unlinkat(folder->fd, NEW_NAME, 0); /* A crash might have left it. */
-    int fd = openat(folder->fd, NEW_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    (void)unlinkat(dir->fd, NEW_NAME, 0); /* A crash might have left it. */
+    int fd = openat(dir->fd, NEW_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0) {
         return -1;
     }
-    if (disk_write_and_close(fd, folder->change.bytes.data, folder->change.bytes.len) != 0 ||
-        keep_former(folder) != 0 || renameat(folder->fd, NEW_NAME, folder->fd, FILE_NAME) != 0) {
+    if (disk_write_and_close(fd, dir->change.bytes.data, dir->change.bytes.len) != 0 ||
+        keep_former(dir) != 0 || renameat(dir->fd, NEW_NAME, dir->fd, FILE_NAME) != 0) {
         int reason = errno;
-        (void)unlinkat(folder->fd, NEW_NAME, 0);
+        (void)unlinkat(dir->fd, NEW_NAME, 0);
         errno = reason;
         return -1;
     }
-    return fsync(folder->fd);
+    return fsync(dir->fd);
 }
 
-/* Opens the folder again if it was unusable, or if somebody has removed or moved it. */
-static bool keep_open(struct folder *folder)
+/* Opens the directory again if it was unusable, or if somebody has removed or moved it. */
+static bool keep_open(struct mirror_dir *dir)
 {
     struct stat held;
     struct stat named;
-    bool is_there = folder->fd >= 0 && fstat(folder->fd, &held) == 0 &&
-                    stat(folder->path, &named) == 0 && held.st_ino == named.st_ino &&
-                    held.st_dev == named.st_dev;
-    return is_there || open_path(folder) == NULL;
+    bool is_there = dir->fd >= 0 && fstat(dir->fd, &held) == 0 && stat(dir->path, &named) == 0 &&
+                    held.st_ino == named.st_ino && held.st_dev == named.st_dev;
+    return is_there || open_path(dir) == NULL;
 }
 
 static void *run_write(void *arg)
 {
-    struct folder *folder = arg;
-    bool is_written = keep_open(folder) && flock(folder->fd, LOCK_EX | LOCK_NB) == 0 &&
-                      (folder->change.is_whole ? replace(folder) : append(folder)) == 0 &&
-                      note_written(folder);
-    folder->write_errno = is_written ? 0 : errno;
+    struct mirror_dir *dir = arg;
+    bool is_written = keep_open(dir) && flock(dir->fd, LOCK_EX | LOCK_NB) == 0 &&
+                      (dir->change.is_whole ? replace(dir) : append(dir)) == 0 && note_written(dir);
+    dir->write_errno = is_written ? 0 : errno;
     if (!is_written) {
-        folder->file.st_nlink = 0;
+        dir->file.st_nlink = 0;
     }
     return NULL;
 }
 
-void folder_write(struct folder *folder, const struct folder_change *change)
+void mirror_dir_write(struct mirror_dir *dir, const struct mirror_dir_change *change)
 {
-    CHECK(!folder->is_writing);
-    folder->change = *change;
-    folder->is_writing = true;
-    int reason = pthread_create(&folder->thread, NULL, run_write, folder);
-    folder->has_thread = reason == 0;
-    if (!folder->has_thread) {
-        folder->write_errno = reason;
+    CHECK(!dir->is_writing);
+    dir->change = *change;
+    dir->is_writing = true;
+    int reason = pthread_create(&dir->thread, NULL, run_write, dir);
+    dir->has_thread = reason == 0;
+    if (!dir->has_thread) {
+        dir->write_errno = reason;
     }
 }
 
-int folder_remove(struct folder *folder)
+int mirror_dir_remove(struct mirror_dir *dir)
 {
-    folder->file.st_nlink = 0;
-    return flock(folder->fd, LOCK_EX | LOCK_NB) == 0 ? unlinkat(folder->fd, FILE_NAME, 0) : -1;
+    dir->file.st_nlink = 0;
+    return flock(dir->fd, LOCK_EX | LOCK_NB) == 0 ? unlinkat(dir->fd, FILE_NAME, 0) : -1;
 }
 
-bool folder_write_ended(struct folder *folder, bool waits, int *out_errno)
+bool mirror_dir_write_ended(struct mirror_dir *dir, bool waits, int *out_errno)
 {
-    if (!folder->is_writing ||
-        (folder->has_thread && (waits ? pthread_join(folder->thread, NULL)
-                                      : pthread_tryjoin_np(folder->thread, NULL)) != 0)) {
+    if (!dir->is_writing ||
+        (dir->has_thread &&
+         (waits ? pthread_join(dir->thread, NULL) : pthread_tryjoin_np(dir->thread, NULL)) != 0)) {
         return false;
     }
-    folder_change_done(&folder->change);
-    folder->is_writing = false;
-    *out_errno = folder->write_errno;
+    mirror_dir_change_done(&dir->change);
+    dir->is_writing = false;
+    *out_errno = dir->write_errno;
     return true;
 }
 
-bool folder_is_writing(const struct folder *folder)
+bool mirror_dir_is_writing(const struct mirror_dir *dir)
 {
-    return folder->is_writing;
+    return dir->is_writing;
 }
