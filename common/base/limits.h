@@ -89,7 +89,7 @@
 #define PINS_PER_HISTORY_MAX 32u
 /* Maximum length of the host patterns in a pin. A rollout matches the patterns against every host that it counts. */
 #define PIN_PATTERNS_BYTES_MAX 1024u
-#define STAGE_SCOUTS_MAX       64u /* single hosts in a stage: one for each path that has no other */
+#define STAGE_EXTRA_RANKS_MAX  64u /* single hosts in a stage: one for each path that has no other */
 #define DEPLOY_PROGRAM         "quorumctl deploy" /* the program that the history records for a deploy */
 #define DEPLOYER_BYTES_MAX     400u /* user, host, process and note of a deploy; stored in its pin */
 #define NOTE_BYTES_MAX         200u /* the note of a transaction; `quorumctl log` shows it on one line */

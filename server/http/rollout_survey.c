@@ -165,7 +165,7 @@ static void add_report(struct rollout_survey *survey, const Wire__HostReport *re
     } else if (report->state == WIRE__HOST_STATE__HOST_WAITING) {
         add_name(survey, report, "waiting_hosts");
     }
-    if (!report->is_away && report->health != WIRE__SERVICE_HEALTH__SERVICE_WELL) {
+    if (!report->is_away && report->health != WIRE__SERVICE_HEALTH__SERVICE_HEALTHY) {
         add_name(survey, report,
                  report->health == WIRE__SERVICE_HEALTH__SERVICE_STOPPED ? "stopped_hosts"
                                                                          : "unhealthy_hosts");

@@ -115,7 +115,7 @@ static void report_health(struct host *host)
     const Wire__ReportOp last = *report;
 
     report->health = verdict == VERDICT_STOPPED ? WIRE__SERVICE_HEALTH__SERVICE_STOPPED
-                                                : WIRE__SERVICE_HEALTH__SERVICE_WELL;
+                                                : WIRE__SERVICE_HEALTH__SERVICE_HEALTHY;
     if (verdict_is_unhealthy(verdict)) {
         report->health = WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY;
     }

@@ -102,9 +102,9 @@ static struct files unfinished_files(uint64_t base_zxid)
 
 static enum err carry_out(struct job *job, struct machine_event *event)
 {
-    struct files files = {.is_by_deploy = job->action.deed == DO_CHANGE};
+    struct files files = {.is_by_deploy = job->action.action == DO_CHANGE};
 
-    switch (job->action.deed) {
+    switch (job->action.action) {
     case DO_POLL:
         return poll_hosts(job, event);
     case DO_PIN:
@@ -136,7 +136,7 @@ static enum err attempt(struct job *job, struct machine_event *event)
         return ERR_NO_LEADER;
     }
     enum err err = carry_out(job, event);
-    if (job->loses_answer && job->action.deed != DO_POLL && one_in(2)) {
+    if (job->loses_answer && job->action.action != DO_POLL && one_in(2)) {
         job->loses_answer = false;
         link_cut(&job->link, world.now_ms + dice(0, SECONDS(45)));
         event->zxid = 0;
@@ -188,7 +188,7 @@ static void step(struct job *job, const struct machine_event *event)
     job->wake_ms =
         world.now_ms +
         (job->action.pause_ms != 0 ? MAX(job->action.pause_ms, POLL_MS_MIN) : dice(0, 400));
-    if (job->action.deed == DO_EXIT) {
+    if (job->action.action == DO_EXIT) {
         exit_job(job);
     }
 }

@@ -33,7 +33,7 @@ static void check_counted_hosts(const struct job *job)
 
     for (const struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
         for (size_t i = 0; i < fleet->host_count; i++) {
-            bool is_counted = fleet->hosts[i].standing == STANDING_WELL &&
+            bool is_counted = fleet->hosts[i].standing == STANDING_HEALTHY &&
                               ctl_is_equal(fleet->hosts[i].report->host, wire_text(host->name));
             expect(!is_counted || host->healthy_ms >= end_of_bake_ms(job),
                    "1: each host that a stage counts was healthy at the end of its bake");

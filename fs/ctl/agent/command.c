@@ -15,9 +15,9 @@ static enum ctl_exit watch_path(struct ctl *ctl, const struct watch_options *opt
 {
     struct watching watching = {.ctl = ctl,
                                 .reloads = options->reloads,
-                                /* The undo service must see the changes that pins hold back. */
-                                .host =
-                                    options->reloads && !options->may_undo ? options->host : NULL,
+                                /* The rollback service must see the changes that pins hold back. */
+                                .host = options->reloads && !options->may_roll_back ? options->host
+                                                                                    : NULL,
                                 .once = ctl->given['o']};
     struct contact contact;
     enum ctl_exit code = CTL_OK;
@@ -59,7 +59,7 @@ static enum ctl_exit fail_to_connect(struct ctl *ctl, const struct watch_options
         return ctl_failed(ctl);
     }
     if (workdir_open(&workdir, options->state) && install_open(&install, options->path) &&
-        !install_undo(&install)) {
+        !install_roll_back(&install)) {
         (void)ctl_fail_because(ctl, install.failed, ERR_IO, "cannot roll back: %s",
                                strerror(install.error));
     }

@@ -7,7 +7,7 @@
 #include <stdarg.h>
 #include <string.h>
 
-#include "fs/ctl/watch/undoer.h"
+#include "fs/ctl/watch/rollback_service.h"
 
 #define LINE_BYTES (2u * PATH_MAX)
 #define TIMED_OUT  "the command was killed, because it ran longer than --command-timeout"
@@ -89,10 +89,10 @@ enum agent_result context_run(struct context *context, const char *step, const c
     struct shell *shell = &context->shell;
     struct buffer note = {0};
 
-    undoer_offer(context->options->may_undo && !context->undoes, &note);
+    rollback_service_offer(context->options->may_roll_back && !context->rolls_back, &note);
     int status =
         shell_run(shell, command, /* captures */ context->has_history || context->secrets != NULL);
-    context->undoes = undoer_has_accepted(&note) || context->undoes;
+    context->rolls_back = rollback_service_has_accepted(&note) || context->rolls_back;
     if (status == SHELL_NOT_RUN) {
         return context_fail(context, AGENT_TRANSIENT, "cannot start /bin/sh: %s",
                             strerror(shell->start_errno));

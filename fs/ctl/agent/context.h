@@ -19,7 +19,7 @@ struct context {
     /* Each secret of the host's values that this process has seen, as in mask.h; NULL without that file. */
     struct omap *secrets;
     bool has_history; /* the path had one at the last query, so the agent reports */
-    bool undoes;      /* a command has run `rollout wait --undo` (undoer.h) */
+    bool rolls_back;  /* a command has run `rollout wait --undo` (rollback_service.h) */
 
     /* Why the last action has failed. */
     const char *step; /* such as "the check"; NULL if no command has failed */

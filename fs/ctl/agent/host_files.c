@@ -241,7 +241,7 @@ enum agent_result host_files_restore(struct host_files *files)
 {
     const struct install *install = &files->install;
 
-    if (run_step(files, install_undo)) {
+    if (run_step(files, install_roll_back)) {
         return AGENT_OK;
     }
     enum agent_result result =

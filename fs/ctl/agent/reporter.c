@@ -79,13 +79,13 @@ static void send_if_due(struct reporter *reporter)
         status.state == CLIENT_LOST) {
         return;
     }
-    /* The undo service succeeds for bad states too. Without a running state it has no say in how far an undo goes. */
-    uint64_t running_zxid = report->undoes ? 0 : report->running_zxid;
+    /* The rollback service succeeds for bad states too. Without a running state it has no say in how far a rollback goes. */
+    uint64_t running_zxid = report->rolls_back ? 0 : report->running_zxid;
     Wire__ReportOp *op = WIRE(
         ReportOp, report_op, .at = AT_PATH(reporter->path.data, reporter->path.len),
         .host = wire_text(reporter->host), .zxid = report->zxid, .refused = report->refused,
         .running_zxid = running_zxid, .exit_status = report->exit_status, .pinned = report->pinned,
-        .shallow = report->shallow, .undoes = report->undoes, .health = report->health,
+        .shallow = report->shallow, .rolls_back = report->rolls_back, .health = report->health,
         .edited = report->edited, .checks_health = report->checks_health,
         .crashed = report->crashed, .unproven = report->unproven,
         .output = wire_bytes(report->output, report->output_len));

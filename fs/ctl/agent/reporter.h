@@ -14,7 +14,7 @@ struct report {
     bool refused;
     bool pinned;
     bool shallow;
-    bool undoes;
+    bool rolls_back;
     bool edited;
     bool checks_health;
     bool crashed;

@@ -5,7 +5,7 @@
  * Invariant: a host never applies a state newer than the one it is pinned to. To ensure this, the host reads the current
  * state first and queries the pin afterwards. In the opposite order, the host could miss a pin that was set
  * between the two requests. If a pin has changed in between, the host reads again, because that pin might have held
- * back a state that is undone by now.
+ * back a state that is rolled back by now.
  */
 #include "fs/ctl/agent/source.h"
 
@@ -31,7 +31,7 @@ static void take_rollout(struct source *source, const Wire__Answer *answer)
         answer->n_reports != 0 ? answer->reports[answer->n_reports - 1] : NULL;
 
     source->asked_zxid = answer->zxid;
-    source->pinned_zxid = source->context->undoes ? 0 : answer->allowed_zxid;
+    source->pinned_zxid = source->context->rolls_back ? 0 : answer->allowed_zxid;
     source->pin_change_zxid = answer->n_rollouts != 0 ? answer->rollouts[0]->pin_change_zxid : 0;
     bool shows_pin =
         answer->n_rollouts != 0 && answer->rollouts[0]->only_zxid == answer->allowed_zxid;
@@ -79,7 +79,7 @@ static enum err ask_hops(struct source *source)
 
     for (const char *hop = NULL;
          err == ERR_OK && source->context->ctl->feature_level >= FEATURE_HISTORY &&
-         !source->context->undoes &&
+         !source->context->rolls_back &&
          (hop = watching_next_hop(source->context->watching, hop)) != NULL;) {
         Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT_PATH(hop, strlen(hop)),
                                        .host = wire_text(host));

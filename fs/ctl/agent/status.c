@@ -47,7 +47,7 @@ static void set_masked_output(struct report *report, const struct omap *secrets,
 
 static bool has_trouble(const struct report *report)
 {
-    return report->edited || report->health != WIRE__SERVICE_HEALTH__SERVICE_WELL;
+    return report->edited || report->health != WIRE__SERVICE_HEALTH__SERVICE_HEALTHY;
 }
 
 static Wire__ServiceHealth health_of(enum verdict verdict)
@@ -56,7 +56,7 @@ static Wire__ServiceHealth health_of(enum verdict verdict)
         return WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY;
     }
     return verdict == VERDICT_STOPPED ? WIRE__SERVICE_HEALTH__SERVICE_STOPPED
-                                      : WIRE__SERVICE_HEALTH__SERVICE_WELL;
+                                      : WIRE__SERVICE_HEALTH__SERVICE_HEALTHY;
 }
 
 static void log_health(const struct context *context, const struct report *now)
@@ -66,8 +66,8 @@ static void log_health(const struct context *context, const struct report *now)
                     (const char *)now->output);
     } else {
         context_log(context, "the service is %s",
-                    now->health == WIRE__SERVICE_HEALTH__SERVICE_WELL ? "healthy again"
-                                                                      : "stopped");
+                    now->health == WIRE__SERVICE_HEALTH__SERVICE_HEALTHY ? "healthy again"
+                                                                         : "stopped");
     }
 }
 
@@ -82,7 +82,7 @@ static void compose(struct status *status, struct agent_report result)
                                    .exit_status = result.exit_status,
                                    .pinned = has_details && status->is_pinned,
                                    .shallow = has_details && !context->ctl->given['r'],
-                                   .undoes = has_details && context->undoes};
+                                   .rolls_back = has_details && context->rolls_back};
     status->has_reported = context->has_history;
 }
 

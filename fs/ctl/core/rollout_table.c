@@ -63,7 +63,7 @@ static Wire__Rollout *add_rows(Wire__Rollout *a, Wire__Rollout *b)
     if (other->zxid == sum->zxid) {
         sum->applied += other->applied;
         sum->refused += other->refused;
-        sum->undoers += other->undoers;
+        sum->rollback_services += other->rollback_services;
         sum->stuck += other->stuck;
         sum->missed += other->missed;
     } else {

@@ -45,7 +45,7 @@ static enum err find_other_change(struct deploy *deploy, struct machine_event *e
         err = deploy_catch_up(deploy);
     }
     event->is_superseded = err == ERR_SUPERSEDED;
-    event->is_rolled_back = event->is_superseded && rollout_is_undo(&last);
+    event->is_rolled_back = event->is_superseded && rollout_is_rollback(&last);
     return event->is_superseded ? ERR_OK : err;
 }
 
@@ -102,7 +102,7 @@ static enum err carry_out(struct deploy *deploy, const struct machine_action *ac
 {
     enum err err = ERR_OK;
 
-    switch (action->deed) {
+    switch (action->action) {
     case DO_POLL:
         return poll_hosts(deploy, event);
     case DO_PIN:
@@ -138,7 +138,7 @@ static enum deploy_result drive(struct deploy *deploy, uint64_t lock_zxid)
     struct machine_action action;
 
     deploy->session = status_of(deploy).session;
-    while ((action = machine_step(&deploy->machine, &event)).deed != DO_EXIT) {
+    while ((action = machine_step(&deploy->machine, &event)).action != DO_EXIT) {
         pause_for(ctl, action.pause_ms);
         deploy->has_printed_error = false;
         event = (struct machine_event){.err = ERR_CANCELED};

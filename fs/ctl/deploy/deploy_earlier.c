@@ -3,10 +3,10 @@
  * Finds out what an unfinished deploy has changed, and what others have changed since.
  *
  * A deploy's transaction fails if the path has changed since the pinned state. So it is the first entry after that state
- * that concerns more than excluded names, or it was never applied. An entry of somebody else is kept, unless it touches what is undone: it might then contain
+ * that concerns more than excluded names, or it was never applied. An entry of somebody else is kept, unless it touches what is rolled back: it might then contain
  * untested data.
  *
- * Invariant: an entry is kept or undone as a whole, and no kept entry touches what an undone one has changed, in
+ * Invariant: an entry is kept or rolled back as a whole, and no kept entry touches what a rolled back one has changed, in
  * whichever order they came. Otherwise hosts could get half a transaction, or a renamed file could lose both its names.
  */
 #include <stdlib.h>
@@ -19,11 +19,11 @@
 struct entry {
     const struct log_change *changes;
     size_t count;
-    bool is_undone;
+    bool is_rolled_back;
 };
 
-/* The paths of the undone entries. */
-struct undone {
+/* The paths of the rolled back entries. */
+struct rolled_back {
     struct omap *paths;   /* with their ancestors */
     struct omap *renamed; /* both names of each rename; everything below them has changed too */
 };
@@ -48,21 +48,22 @@ static bool ends_at_name(ProtobufCBinaryData path, size_t len)
     return len == path.len || path.data[len] == '/';
 }
 
-static enum err undo_entry(struct entry *entry, const struct undone *undone)
+static enum err roll_back_entry(struct entry *entry, const struct rolled_back *rolled_back)
 {
     ProtobufCBinaryData path;
     enum err err = ERR_OK;
 
-    entry->is_undone = true;
+    entry->is_rolled_back = true;
     for (size_t i = 0; err == ERR_OK && i < 2 * entry->count; i++) {
         if (!path_at(entry, i, &path)) {
             continue;
         }
         if (entry->changes[i / 2].logged->kind == WIRE__EVENT_KIND__EVENT_RENAMED) {
-            err = omap_put(undone->renamed, path.data, path.len, "", 0);
+            err = omap_put(rolled_back->renamed, path.data, path.len, "", 0);
         }
         for (size_t len = 1; err == ERR_OK && len <= path.len; len++) {
-            err = ends_at_name(path, len) ? omap_put(undone->paths, path.data, len, "", 0) : ERR_OK;
+            err = ends_at_name(path, len) ? omap_put(rolled_back->paths, path.data, len, "", 0)
+                                          : ERR_OK;
         }
     }
     return err;
@@ -80,22 +81,22 @@ static enum err keep_entry(const struct entry *entry, struct omap *kept)
 }
 
 /* The deploy's path itself is always restored. */
-static bool has_path(const struct undone *undone, ProtobufCBinaryData path)
+static bool has_path(const struct rolled_back *rolled_back, ProtobufCBinaryData path)
 {
     for (size_t len = 0; len < path.len; len++) {
-        if (ends_at_name(path, len) && omap_get(undone->renamed, path.data, len) != NULL) {
+        if (ends_at_name(path, len) && omap_get(rolled_back->renamed, path.data, len) != NULL) {
             return true;
         }
     }
-    return path.len == 0 || omap_get(undone->paths, path.data, path.len) != NULL;
+    return path.len == 0 || omap_get(rolled_back->paths, path.data, path.len) != NULL;
 }
 
-static bool touches(const struct entry *entry, const struct undone *undone)
+static bool touches(const struct entry *entry, const struct rolled_back *rolled_back)
 {
     ProtobufCBinaryData path;
 
     for (size_t i = 0; i < 2 * entry->count; i++) {
-        if (path_at(entry, i, &path) && has_path(undone, path)) {
+        if (path_at(entry, i, &path) && has_path(rolled_back, path)) {
             return true;
         }
     }
@@ -121,10 +122,11 @@ static bool is_excluded(const struct deploy *deploy, const struct entry *entry)
     return true;
 }
 
-/* Undoes the entry that might be the deploy. Below FEATURE_DEPLOY_WRITERS, a key for one directory cannot tell
+/* Rolls back the entry that might be the deploy. Below FEATURE_DEPLOY_WRITERS, a key for one directory cannot tell
  * whether another key has deployed. */
-static enum err undo_deploy(const struct deploy *deploy, bool sees_deploys, struct entry *entries,
-                            size_t count, const struct undone *undone)
+static enum err roll_back_deploy(const struct deploy *deploy, bool sees_deploys,
+                                 struct entry *entries, size_t count,
+                                 const struct rolled_back *rolled_back)
 {
     for (struct entry *entry = entries; entry < entries + count; entry++) {
         ProtobufCBinaryData writer = entry->changes[0].logged->writer;
@@ -134,28 +136,28 @@ static enum err undo_deploy(const struct deploy *deploy, bool sees_deploys, stru
             warn(deploy, entry, "which this key cannot tell from an unfinished deploy");
         }
         if (is_in_doubt || rollout_is_by(writer, DEPLOY_PROGRAM)) {
-            return undo_entry(entry, undone);
+            return roll_back_entry(entry, rolled_back);
         }
     }
     return ERR_OK;
 }
 
-/* Undoes entries until the invariant holds. Each pass but the last undoes at least one. */
-static enum err undo_touching(const struct deploy *deploy, struct entry *entries, size_t count,
-                              const struct undone *undone)
+/* Rolls back entries until the invariant holds. Each pass but the last rolls back at least one. */
+static enum err roll_back_touching(const struct deploy *deploy, struct entry *entries, size_t count,
+                                   const struct rolled_back *rolled_back)
 {
     enum err err = ERR_OK;
 
     for (bool has_grown = true; err == ERR_OK && has_grown;) {
         has_grown = false;
         for (struct entry *entry = entries; err == ERR_OK && entry < entries + count; entry++) {
-            if (entry->is_undone || !touches(entry, undone)) {
+            if (entry->is_rolled_back || !touches(entry, rolled_back)) {
                 continue;
             }
-            if (!rollout_is_by(entry->changes[0].logged->writer, ROLLOUT_UNDO_PROGRAM)) {
+            if (!rollout_is_by(entry->changes[0].logged->writer, ROLLOUT_ROLLBACK_PROGRAM)) {
                 warn(deploy, entry, "which shares files with an unfinished deploy");
             }
-            err = undo_entry(entry, undone);
+            err = roll_back_entry(entry, rolled_back);
             has_grown = true;
         }
     }
@@ -180,27 +182,27 @@ static size_t group(const struct journal *journal, size_t count, struct entry *o
 enum err deploy_find_kept(const struct deploy *deploy, bool sees_deploys, struct omap *kept)
 {
     struct journal journal = {.ctl = deploy->ctl, .scope = (const char *)deploy->ctl->path.data};
-    const struct undone undone = {.paths = omap_new(), .renamed = omap_new()};
+    const struct rolled_back rolled_back = {.paths = omap_new(), .renamed = omap_new()};
     size_t count = 0;
     enum err err = journal_read_since(&journal, deploy->machine.base_zxid, &count);
     struct entry *entries = calloc(count + 1, sizeof *entries);
 
-    if (entries == NULL || undone.paths == NULL || undone.renamed == NULL) {
+    if (entries == NULL || rolled_back.paths == NULL || rolled_back.renamed == NULL) {
         err = ERR_MEMORY;
     }
     if (err == ERR_OK && count != 0) {
         count = group(&journal, count, entries);
-        err = undo_deploy(deploy, sees_deploys, entries, count, &undone);
+        err = roll_back_deploy(deploy, sees_deploys, entries, count, &rolled_back);
     }
     if (err == ERR_OK) {
-        err = undo_touching(deploy, entries, count, &undone);
+        err = roll_back_touching(deploy, entries, count, &rolled_back);
     }
     for (size_t i = 0; err == ERR_OK && i < count; i++) {
-        err = entries[i].is_undone ? ERR_OK : keep_entry(&entries[i], kept);
+        err = entries[i].is_rolled_back ? ERR_OK : keep_entry(&entries[i], kept);
     }
     free(entries);
-    omap_free(undone.renamed);
-    omap_free(undone.paths);
+    omap_free(rolled_back.renamed);
+    omap_free(rolled_back.paths);
     journal_done(&journal);
     return err;
 }

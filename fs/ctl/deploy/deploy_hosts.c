@@ -15,7 +15,7 @@ static const struct {
     [STANDING_ABSENT] = {"absent", "is offline"},
     [STANDING_OUTSIDE] = {"outside", NULL},
     [STANDING_PENDING] = {"pending", NULL},
-    [STANDING_WELL] = {"well", NULL},
+    [STANDING_HEALTHY] = {"well", NULL},
     [STANDING_STOPPED] = {"stopped", "has its service stopped"},
     [STANDING_LEFT] = {"left", "has shut down"},
     [STANDING_REFUSED] = {"refused", "has failed"},
@@ -29,8 +29,8 @@ static const struct {
 /* The order in which exceptions are named. */
 enum weight {
     WEIGHT_BROKEN,
-    WEIGHT_HARMED,
-    WEIGHT_NOT_WELL,
+    WEIGHT_FAILED,
+    WEIGHT_NOT_HEALTHY,
     WEIGHT_STOPPED,
     WEIGHT_OTHER,
     WEIGHTS,
@@ -46,7 +46,7 @@ const char *deploy_host_name(const struct fleet_host *host)
 static json_t *host_json(const struct deploy *deploy, const struct fleet_host *host)
 {
     json_t *object =
-        OBJECT_ADD(rollout_report_json(host->report), FLAG("was_well", host->was_well));
+        OBJECT_ADD(rollout_report_json(host->report), FLAG("was_well", host->was_healthy));
 
     if (deploy->options->is_dry_run) {
         return OBJECT_ADD(object, FIELD_IF(host->planned_stage != 0, "stage", host->planned_stage));
@@ -74,18 +74,18 @@ void deploy_add_fleet(const struct deploy *deploy, json_t *object)
 
 static enum weight weight_of(const struct fleet_host *host)
 {
-    bool is_new = host->was_well || host->is_canary;
+    bool is_new = host->was_healthy || host->is_canary;
 
     if (host->standing == STANDING_REFUSED || host->standing == STANDING_UNHEALTHY) {
-        return is_new ? WEIGHT_BROKEN : WEIGHT_NOT_WELL;
+        return is_new ? WEIGHT_BROKEN : WEIGHT_NOT_HEALTHY;
     }
     if (host->standing > STANDING_UNHEALTHY) {
-        return is_new ? WEIGHT_HARMED : WEIGHT_NOT_WELL;
+        return is_new ? WEIGHT_FAILED : WEIGHT_NOT_HEALTHY;
     }
     if (host->standing == STANDING_STOPPED) {
-        return is_new ? WEIGHT_HARMED : WEIGHT_STOPPED;
+        return is_new ? WEIGHT_FAILED : WEIGHT_STOPPED;
     }
-    return host->is_canary && host->standing != STANDING_ABSENT ? WEIGHT_HARMED : WEIGHT_OTHER;
+    return host->is_canary && host->standing != STANDING_ABSENT ? WEIGHT_FAILED : WEIGHT_OTHER;
 }
 
 static void print_exception(const struct deploy *deploy, const struct fleet_host *host)
@@ -108,7 +108,7 @@ static void print_exception(const struct deploy *deploy, const struct fleet_host
             rollout_print_output(report);
         }
     }
-    if (host->standing >= STANDING_REFUSED && !host->was_well) {
+    if (host->standing >= STANDING_REFUSED && !host->was_healthy) {
         (void)puts("    (this host was already unhealthy or out of date before this change)");
         if (host->standing == STANDING_REFUSED) {
             (void)puts("    (once it is fixed, reload its agent, so that it tries again)");
@@ -124,7 +124,7 @@ void deploy_print_exceptions(struct deploy *deploy)
     for (enum weight weight = WEIGHT_BROKEN; weight < WEIGHTS; weight++) {
         for (const struct fleet_host *host = fleet->hosts; host < fleet->hosts + fleet->host_count;
              host++) {
-            /* Hosts that are away explain a failure only as canaries, and are named after the undo. */
+            /* Hosts that are away explain a failure only as canaries, and are named after the rollback. */
             bool can_wait = host->standing == STANDING_ABSENT && !host->is_canary &&
                             deploy->machine.stage != 0 &&
                             deploy->machine.verdict.outcome != STAGE_PASSES;
@@ -165,7 +165,7 @@ void deploy_print_hosts(const struct deploy *deploy)
         } else if (deploy->options->policy.share_count != 0 && host->planned_stage != 0) {
             (void)printf(", in stage %u", host->planned_stage);
         }
-        (void)puts(host->planned_stage != 0 && !host->was_well ? ", and is not healthy" : "");
+        (void)puts(host->planned_stage != 0 && !host->was_healthy ? ", and is not healthy" : "");
     }
     rollout_print_pins(deploy->ctl, &deploy->table);
 }
@@ -181,7 +181,7 @@ static void warn_of_edits(const struct deploy *deploy)
         if (!report->edited || host->standing == STANDING_IGNORED || ++count > NAMED_MAX) {
             continue;
         }
-        bool names_files = host->was_well && report->output.len != 0;
+        bool names_files = host->was_healthy && report->output.len != 0;
         (void)fprintf(stderr,
                       "quorumctl: deploy: warning: %s has local edits, which any change of %s "
                       "overwrites%s%s\n",

@@ -112,7 +112,7 @@ static bool is_canary_stage(const struct deploy *deploy)
     return policy_is_canary_stage(&deploy->options->policy, deploy->machine.stage);
 }
 
-static uint64_t count_not_well(const struct fleet *fleet)
+static uint64_t count_not_healthy(const struct fleet *fleet)
 {
     uint64_t count = 0;
 
@@ -139,7 +139,7 @@ static void print_progress(const struct deploy *deploy)
                        rollout_duration_text(deploy->machine.until_ms - now_ms).text);
     }
     ctl_progress("%s: %" PRIu64 " healthy, %" PRIu64 " failed, %" PRIu64 " waiting%s", stage,
-                 counts[STANDING_WELL], count_not_well(&deploy->machine.fleet),
+                 counts[STANDING_HEALTHY], count_not_healthy(&deploy->machine.fleet),
                  counts[STANDING_PENDING], left);
 }
 
@@ -173,21 +173,22 @@ static void print_away(const struct fleet *fleet, FILE *file)
 static void print_counts(const struct deploy *deploy, bool is_last)
 {
     const struct fleet *fleet = &deploy->machine.fleet;
-    uint64_t well = fleet->counts[STANDING_WELL];
+    uint64_t healthy = fleet->counts[STANDING_HEALTHY];
     uint64_t stopped = fleet->counts[STANDING_STOPPED];
-    uint64_t not_well = count_not_well(fleet) - fleet->counts[STANDING_LOST];
+    uint64_t not_healthy = count_not_healthy(fleet) - fleet->counts[STANDING_LOST];
 
     if (deploy->options->policy.share_count != 0 && deploy->machine.stage != 0) {
         (void)printf("Stage %u/%u: ", deploy->machine.stage,
                      policy_stage_count(&deploy->options->policy));
     }
-    (void)printf("%" PRIu64 " %s %s zxid %" PRIu64, well, noun_of(well, is_canary_stage(deploy)),
-                 well == 1 ? "runs" : "run", fleet->change.zxid);
+    (void)printf("%" PRIu64 " %s %s zxid %" PRIu64, healthy,
+                 noun_of(healthy, is_canary_stage(deploy)), healthy == 1 ? "runs" : "run",
+                 fleet->change.zxid);
     if (stopped != 0) {
         (void)printf("; %" PRIu64 " %s stopped", stopped, stopped == 1 ? "is" : "are");
     }
-    if (not_well != 0) {
-        (void)printf("; %" PRIu64 " failed", not_well);
+    if (not_healthy != 0) {
+        (void)printf("; %" PRIu64 " failed", not_healthy);
     }
     if (is_last) {
         print_away(fleet, stdout);
@@ -195,19 +196,19 @@ static void print_counts(const struct deploy *deploy, bool is_last)
     (void)puts(".");
 }
 
-static void print_harm(const struct deploy *deploy)
+static void print_failures(const struct deploy *deploy)
 {
     const struct fleet_verdict *verdict = &deploy->machine.verdict;
     bool is_of_path =
-        verdict->failed_path != NULL && verdict->score.harmed <= verdict->score.tolerated;
+        verdict->failed_path != NULL && verdict->score.failed <= verdict->score.tolerated;
     const struct fleet_score *score = is_of_path ? &verdict->path_score : &verdict->score;
 
     (void)printf("Stage %u/%u failed on %" PRIu64 " of %" PRIu64 " hosts", deploy->machine.stage,
-                 policy_stage_count(&deploy->options->policy), score->harmed, score->reached);
+                 policy_stage_count(&deploy->options->policy), score->failed, score->reached);
     if (is_of_path) {
         (void)printf(" that watch %s", ESCAPED(verdict->failed_path->path));
     }
-    if (score->harmed <= share_rounded_down(deploy->options->policy.tolerance, score->reached)) {
+    if (score->failed <= share_rounded_down(deploy->options->policy.tolerance, score->reached)) {
         (void)puts("; none of them is healthy.");
     } else {
         (void)printf("; --tolerate allows %" PRIu64 ".\n", score->tolerated);
@@ -221,8 +222,8 @@ static void print_failure(const struct deploy *deploy)
 
     if (verdict->failed_canary != NULL) {
         say(deploy, "Canary %s failed.", deploy_host_name(verdict->failed_canary));
-    } else if (verdict->outcome == STAGE_HARMS) {
-        print_harm(deploy);
+    } else if (verdict->outcome == STAGE_FAILS) {
+        print_failures(deploy);
     } else if (verdict->failed_path != NULL) {
         say(deploy, "No %s runs the new version of %s.", who, ESCAPED(verdict->failed_path->path));
     } else {
@@ -241,7 +242,7 @@ static void print_stage(struct deploy *deploy, enum deploy_result result)
     if (deploy->json != NULL) {
         add_stage(deploy, OBJECT(FIELD("reached", verdict->score.reached),
                                  FIELD("tolerated", verdict->score.tolerated),
-                                 FIELD("harmed", verdict->score.harmed),
+                                 FIELD("harmed", verdict->score.failed),
                                  FIELD("result", results[result].name)));
         if (is_last) {
             deploy_add_fleet(deploy, deploy->json);
@@ -282,12 +283,12 @@ static void print_return(struct deploy *deploy, enum deploy_result result)
 {
     bool is_judged =
         result == DEPLOY_DONE || result == DEPLOY_REFUSED || result == DEPLOY_INCOMPLETE;
-    json_t *undo = json_object_get(deploy->json, "undo");
+    json_t *rollback = json_object_get(deploy->json, "undo");
 
-    if (undo != NULL) {
-        OBJECT_ADD(undo, FIELD("result", results[result].name));
+    if (rollback != NULL) {
+        OBJECT_ADD(rollback, FIELD("result", results[result].name));
         if (is_judged) {
-            deploy_add_fleet(deploy, undo);
+            deploy_add_fleet(deploy, rollback);
         }
     } else if (!is_judged) {
         say(deploy,
@@ -440,7 +441,7 @@ static void print_partial(const struct deploy *deploy)
         (void)fprintf(stderr, "; %" PRIu64 " %s unhealthy", unhealthy,
                       unhealthy == 1 ? "host has it, but is" : "hosts have it, but are");
     }
-    if (unhealthy != 0 && deploy->machine.verdict.score.harmed == 0) {
+    if (unhealthy != 0 && deploy->machine.verdict.score.failed == 0) {
         (void)fputs(", as before", stderr);
     }
     print_away(&deploy->machine.fleet, stderr);

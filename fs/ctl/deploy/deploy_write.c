@@ -102,7 +102,7 @@ static enum err roll_back_to(struct deploy *deploy, struct restore_request *requ
 {
     uint64_t seen_zxid = client_zxid_seen(deploy->ctl->client);
 
-    request->options.program = ROLLOUT_UNDO_PROGRAM;
+    request->options.program = ROLLOUT_ROLLBACK_PROGRAM;
     request->may_remove = true;
     enum err err = restore(deploy, request);
     if (err == ERR_OK && request->zxid == 0) {
@@ -133,7 +133,7 @@ enum err deploy_roll_back(struct deploy *deploy, uint64_t *out_zxid)
                    deploy->machine.change_zxid);
     enum err err = roll_back_to(deploy, &request);
     if (err == ERR_SUPERSEDED) {
-        /* The undo service might just have restored that version. */
+        /* The rollback service might just have restored that version. */
         do {
             err = roll_back_to(deploy, &request);
         } while (deploy_may_retry(deploy, err, &tries));

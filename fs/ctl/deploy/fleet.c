@@ -6,8 +6,8 @@
  * above the deploy's path, for a watch behind a link that the deploy switches, or after a change of an excluded name. So
  * the hosts are judged here, by their reports.
  *
- * Invariant: a host "was well" if it was online and healthy at the last look before its stage began. A host
- * that was still at work on an earlier change might hang, so it was well only once it has answered, and has not refused
+ * Invariant: a host "was healthy" if it was online and healthy at the last look before its stage began. A host
+ * that was still at work on an earlier change might hang, so it was healthy only once it has answered, and has not refused
  * that earlier change.
  */
 #include "fs/ctl/deploy/fleet.h"
@@ -26,13 +26,13 @@ struct memory {
     bool is_reached;
     bool takes_part; /* it has been present since its stage began */
     bool is_canary;
-    bool is_undoer;
+    bool is_rollback_service;
     bool is_slow;
     bool has_crashed;      /* on the change; a restart of the service does not make up for that */
     uint64_t reached_zxid; /* the entry that has admitted it */
     uint64_t owed_zxid; /* an earlier change that it had not answered when the deploy began, or 0 */
-    uint64_t well_since_ms; /* 0 while it is not well on the change */
-    uint64_t asked_ms;      /* since when the deploy has been waiting for it, or 0 */
+    uint64_t healthy_since_ms; /* 0 while it is not healthy on the change */
+    uint64_t asked_ms;         /* since when the deploy has been waiting for it, or 0 */
 };
 
 /* The ways to recognise a host, the best first. A restart changes the session, and the switch of a link changes the path. */
@@ -77,7 +77,7 @@ bool fleet_is_away(const Wire__HostReport *report)
            report->stuck == WIRE__STUCK__STUCK_LOST;
 }
 
-/* True for the undo service, and for a host whose path has never existed. */
+/* True for the rollback service, and for a host whose path has never existed. */
 static bool runs_nothing(const Wire__HostReport *report)
 {
     return report->zxid != 0 && report->running_zxid == 0 && !report->refused;
@@ -86,7 +86,7 @@ static bool runs_nothing(const Wire__HostReport *report)
 /* Any other output is the reason why the host waits. */
 static bool has_trouble(const Wire__HostReport *report)
 {
-    return report->health != WIRE__SERVICE_HEALTH__SERVICE_WELL ||
+    return report->health != WIRE__SERVICE_HEALTH__SERVICE_HEALTHY ||
            (report->output.len != 0 && !report->refused && !report->edited);
 }
 
@@ -202,8 +202,8 @@ static uint64_t goal_of(const struct fleet *fleet, const Wire__Rollout *row)
 
 static bool reach_has(const struct fleet_reach *reach, uint64_t rank)
 {
-    for (size_t i = 0; i < reach->scout_count; i++) {
-        if (reach->scouts[i] == rank) {
+    for (size_t i = 0; i < reach->extra_rank_count; i++) {
+        if (reach->extra_ranks[i] == rank) {
             return true;
         }
     }
@@ -245,8 +245,8 @@ static enum standing standing_of_silent(const struct look *look, const Wire__Rol
     if (is_held(fleet, row, host->report)) {
         return STANDING_HELD;
     }
-    bool is_spared =
-        memory->asked_ms <= fleet->overdue_ms || (!host->was_well && waited_ms >= FLEET_GRACE_MS);
+    bool is_spared = memory->asked_ms <= fleet->overdue_ms ||
+                     (!host->was_healthy && waited_ms >= FLEET_GRACE_MS);
     bool is_late = fleet->has_limit ? waited_ms >= fleet->wait_ms : is_spared;
     return is_late ? STANDING_SLOW : STANDING_PENDING;
 }
@@ -298,7 +298,7 @@ static enum standing standing_of_reached(const struct look *look, const Wire__Ro
         return standing_of_silent(look, row, host, memory);
     }
     return report->health == WIRE__SERVICE_HEALTH__SERVICE_STOPPED ? STANDING_STOPPED
-                                                                   : STANDING_WELL;
+                                                                   : STANDING_HEALTHY;
 }
 
 static enum before before_of(const Wire__HostReport *report)
@@ -351,14 +351,14 @@ static void note_health(const struct look *look, struct fleet_host *host, struct
     if (host->standing == STANDING_PENDING && host->has_tried) {
         return; /* The wait for its answer to a roll call does not start its bake again. */
     }
-    if (host->standing != STANDING_WELL) {
-        memory->well_since_ms = 0;
+    if (host->standing != STANDING_HEALTHY) {
+        memory->healthy_since_ms = 0;
         return;
     }
-    if (memory->well_since_ms == 0) {
-        memory->well_since_ms = look->now_ms;
+    if (memory->healthy_since_ms == 0) {
+        memory->healthy_since_ms = look->now_ms;
     }
-    host->well_ms = look->now_ms - memory->well_since_ms;
+    host->healthy_ms = look->now_ms - memory->healthy_since_ms;
 }
 
 static void look_at_reached(const struct look *look, struct fleet_host *host, struct memory *memory)
@@ -410,10 +410,11 @@ static void look_at_host(const struct look *look, struct fleet_host *host, struc
     if (report->unproven && before_of(report) == BEFORE_STOPPED && memory->before == BEFORE_FINE) {
         memory->before = BEFORE_STOPPED;
     }
-    host->was_well = memory->was_present && memory->before == BEFORE_FINE && memory->owed_zxid == 0;
+    host->was_healthy =
+        memory->was_present && memory->before == BEFORE_FINE && memory->owed_zxid == 0;
     host->before = memory->before;
     host->is_canary = memory->is_canary;
-    if (runs_nothing(report) && (memory->is_undoer || fleet_is_above(fleet, row))) {
+    if (runs_nothing(report) && (memory->is_rollback_service || fleet_is_above(fleet, row))) {
         host->standing = STANDING_IGNORED;
     } else if (!memory->is_reached) {
         host->standing = is_away ? STANDING_ABSENT : STANDING_OUTSIDE;
@@ -425,19 +426,19 @@ static void look_at_host(const struct look *look, struct fleet_host *host, struc
 
 /* ---- all hosts ---- */
 
-static bool might_undo(const Wire__HostReport *report)
+static bool might_roll_back(const Wire__HostReport *report)
 {
     return report->state == WIRE__HOST_STATE__HOST_APPLIED && runs_nothing(report);
 }
 
-/* Looks at the `count` hosts of one row. The row tells only how many of them are undo services. */
+/* Looks at the `count` hosts of one row. The row tells only how many of them are rollback services. */
 static enum err look_at_row(struct look *look, struct fleet_host *hosts, size_t count)
 {
     const Wire__Rollout *row = look->fleet->table->rows[hosts[0].row];
     uint64_t suspects = 0;
 
     for (size_t i = 0; i < count; i++) {
-        suspects += might_undo(hosts[i].report);
+        suspects += might_roll_back(hosts[i].report);
     }
     for (size_t i = 0; i < count; i++) {
         struct memory *memory = NULL;
@@ -445,8 +446,9 @@ static enum err look_at_row(struct look *look, struct fleet_host *hosts, size_t 
         if (memory == NULL) {
             return err;
         }
-        memory->is_undoer =
-            memory->is_undoer || (suspects == row->undoers && might_undo(hosts[i].report));
+        memory->is_rollback_service =
+            memory->is_rollback_service ||
+            (suspects == row->rollback_services && might_roll_back(hosts[i].report));
         look_at_host(look, &hosts[i], memory);
     }
     enum err err = PLANT(REPLACED_HOSTS_COUNT, ERR_OK, fleet_ignore_replaced(hosts, count));
@@ -508,7 +510,7 @@ void fleet_restart_clocks(struct fleet *fleet)
 {
     for (size_t i = 0; i < fleet->memories.len / sizeof(struct memory); i++) {
         struct memory *memory = memory_at(fleet, i);
-        memory->well_since_ms = 0;
+        memory->healthy_since_ms = 0;
         if (fleet->has_limit || !memory->is_slow) {
             memory->asked_ms = 0;
         }

@@ -14,14 +14,14 @@
 #define FLEET_GRACE_MS 30000u
 
 enum standing {
-    STANDING_IGNORED, /* the undo service, a replaced host, or a shallow watch above the path */
+    STANDING_IGNORED, /* the rollback service, a replaced host, or a shallow watch above the path */
     STANDING_ABSENT,  /* away since before its stage */
     STANDING_OUTSIDE, /* its stage has not begun */
     STANDING_PENDING, /* has not answered yet */
-    STANDING_WELL,
+    STANDING_HEALTHY,
     STANDING_STOPPED, /* has the files, but its service is stopped */
     STANDING_LEFT,    /* has left in order */
-    /* The remaining hosts are "not well". */
+    /* The remaining hosts are "not healthy". */
     STANDING_REFUSED,
     STANDING_UNHEALTHY,
     STANDING_LOST,
@@ -44,11 +44,11 @@ struct fleet_host {
     size_t row; /* index in table->rows */
     enum standing standing;
     enum before before;
-    bool was_well;
+    bool was_healthy;
     bool is_canary;
     bool has_begun;         /* it has reported since its stage began */
     bool has_tried;         /* it has applied or refused the change */
-    uint64_t well_ms;       /* for how long it has been well on the change */
+    uint64_t healthy_ms;    /* for how long it has been healthy on the change */
     uint32_t planned_stage; /* for the caller; each look sets it to 0 */
 };
 
@@ -63,9 +63,9 @@ struct fleet_change {
 
 /* The hosts that may take the change, beside the canaries. */
 struct fleet_reach {
-    uint64_t rank; /* this field and the scouts are those of a Stage */
-    size_t scout_count;
-    uint64_t scouts[STAGE_SCOUTS_MAX];
+    uint64_t rank; /* this field and the extra ranks are those of a Stage */
+    size_t extra_rank_count;
+    uint64_t extra_ranks[STAGE_EXTRA_RANKS_MAX];
     bool is_all;
     uint64_t zxid;     /* the entry that has last admitted hosts */
     uint64_t all_zxid; /* the entry that has released all hosts, or 0 */
@@ -151,7 +151,7 @@ enum err fleet_ignore_replaced(struct fleet_host *hosts, size_t count);
 
 /* ---- fleet_stage.c ---- */
 
-/* Widens fleet->reach to a share of the present hosts, and on until it has gained a host that was well and that the change
+/* Widens fleet->reach to a share of the present hosts, and on until it has gained a host that was healthy and that the change
  * concerns, if there is one. Each changed path gets such a host too. The new hosts become STANDING_PENDING. Fails with
  * ERR_MEMORY. */
 enum err fleet_widen(struct fleet *fleet, struct share share);
@@ -161,7 +161,7 @@ enum err fleet_widen(struct fleet *fleet, struct share share);
 enum outcome_of_stage {
     STAGE_WAITS,
     STAGE_PASSES,
-    STAGE_HARMS,    /* too many hosts have failed, or a canary has */
+    STAGE_FAILS,    /* too many hosts have failed, or a canary has */
     STAGE_UNPROVEN, /* no host is healthy on the new version, or none has tried a changed path */
 };
 
@@ -169,7 +169,7 @@ enum outcome_of_stage {
 struct fleet_score {
     uint64_t reached;   /* hosts that take part so far */
     uint64_t tolerated; /* how many of them may fail */
-    uint64_t harmed;    /* hosts that were healthy before, and have failed */
+    uint64_t failed;    /* hosts that were healthy before, and have failed */
     uint64_t lacking;   /* these, and the failed hosts that cause no rollback */
 };
 
@@ -187,7 +187,7 @@ struct fleet_verdict {
     struct fleet_score score;
     const struct fleet_host *failed_canary; /* may be NULL */
     const Wire__Rollout *failed_path;       /* the path that fails the stage by itself, or NULL */
-    struct fleet_score path_score;          /* STAGE_HARMS: of failed_path */
+    struct fleet_score path_score;          /* STAGE_FAILS: of failed_path */
 };
 
 /* Judges the last look, into which the result points. `is_canary_stage` says that only the canaries have the change. */

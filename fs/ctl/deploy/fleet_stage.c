@@ -13,7 +13,7 @@ static bool is_present_inside(const struct fleet_host *host)
 
 static bool is_witness(const struct fleet *fleet, const struct fleet_host *host)
 {
-    return host->was_well && fleet_is_concerned(fleet, fleet->table->rows[host->row]);
+    return host->was_healthy && fleet_is_concerned(fleet, fleet->table->rows[host->row]);
 }
 
 static bool has_witness_outside(const struct fleet *fleet)
@@ -77,24 +77,24 @@ static enum err raise_rank(struct fleet *fleet, struct share share)
 
 /* Returns the host that is to try a path for which the stage has no good one, or NULL. To raise the rank until it includes
  * that host could release most hosts of the other paths. */
-static const struct fleet_host *choose_scout(const struct fleet_group *group)
+static const struct fleet_host *choose_extra_rank(const struct fleet_group *group)
 {
     const struct fleet_host *best = NULL;
     bool has_host = false;
 
     for (const struct fleet_host *host = group->hosts; host < group->hosts + group->count; host++) {
-        if (host->was_well &&
-            (host->standing == STANDING_PENDING || host->standing == STANDING_WELL)) {
+        if (host->was_healthy &&
+            (host->standing == STANDING_PENDING || host->standing == STANDING_HEALTHY)) {
             return NULL;
         }
         has_host = has_host || is_present_inside(host);
         if (host->standing == STANDING_OUTSIDE &&
-            (best == NULL || host->was_well > best->was_well ||
-             (host->was_well == best->was_well && host->report->rank < best->report->rank))) {
+            (best == NULL || host->was_healthy > best->was_healthy ||
+             (host->was_healthy == best->was_healthy && host->report->rank < best->report->rank))) {
             best = host;
         }
     }
-    return best != NULL && (best->was_well || !has_host) ? best : NULL;
+    return best != NULL && (best->was_healthy || !has_host) ? best : NULL;
 }
 
 enum err fleet_widen(struct fleet *fleet, struct share share)
@@ -104,10 +104,10 @@ enum err fleet_widen(struct fleet *fleet, struct share share)
 
     for (struct fleet_group group = {0}; err == ERR_OK && fleet_next_group(fleet, &group);) {
         bool needs_host = fleet_is_concerned(fleet, group.row) && !fleet_is_above(fleet, group.row);
-        const struct fleet_host *scout = needs_host ? choose_scout(&group) : NULL;
-        if (scout != NULL && reach->scout_count < STAGE_SCOUTS_MAX) {
-            reach->scouts[reach->scout_count++] = scout->report->rank;
-            admit(fleet, scout->report->rank, scout->report->rank);
+        const struct fleet_host *extra_rank = needs_host ? choose_extra_rank(&group) : NULL;
+        if (extra_rank != NULL && reach->extra_rank_count < STAGE_EXTRA_RANKS_MAX) {
+            reach->extra_ranks[reach->extra_rank_count++] = extra_rank->report->rank;
+            admit(fleet, extra_rank->report->rank, extra_rank->report->rank);
         }
     }
     return err;

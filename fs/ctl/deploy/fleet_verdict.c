@@ -15,17 +15,17 @@
 struct tally {
     uint64_t counts[STANDINGS];
     uint64_t reached;
-    uint64_t harmed;     /* were healthy, and have failed */
+    uint64_t failed;     /* were healthy, and have failed */
     uint64_t lacking;    /* these, and the online hosts that have failed again */
-    uint64_t lost_early; /* a part of `harmed`: lost before they began to apply the change */
+    uint64_t lost_early; /* a part of `failed`: lost before they began to apply the change */
     uint64_t silent;     /* were healthy, and are pending */
     uint64_t services;   /* reached hosts whose service was not stopped before */
     uint64_t stops;      /* were healthy, and their service has stopped */
     uint64_t failing;    /* online hosts that were failing before */
     uint64_t healed;     /* a part of `failing`: healthy now, or still to answer */
-    uint64_t well_ms;    /* the longest of any host */
+    uint64_t healthy_ms; /* the longest of any host */
     bool has_tried;
-    bool has_fault; /* of a harmed host */
+    bool has_fault; /* of a failed host */
     bool has_witness_outside;
 };
 
@@ -51,11 +51,11 @@ static void tally_host(struct tally *tally, const struct fleet_host *host)
     tally->counts[standing]++;
     tally->reached += standing >= STANDING_PENDING;
     tally->services += standing >= STANDING_PENDING && host->before != BEFORE_STOPPED;
-    tally->lacking += has_failed && (host->was_well || standing != STANDING_LOST);
-    tally->well_ms = MAX(tally->well_ms, host->well_ms);
+    tally->lacking += has_failed && (host->was_healthy || standing != STANDING_LOST);
+    tally->healthy_ms = MAX(tally->healthy_ms, host->healthy_ms);
     tally->has_tried = tally->has_tried || (host->has_tried && standing > STANDING_PENDING);
-    if (host->was_well) {
-        tally->harmed += has_failed;
+    if (host->was_healthy) {
+        tally->failed += has_failed;
         tally->lost_early +=
             standing == STANDING_LOST && PLANT(KILLED_HOST_EXCUSED, true, !host->has_begun);
         tally->silent += standing == STANDING_PENDING;
@@ -64,7 +64,7 @@ static void tally_host(struct tally *tally, const struct fleet_host *host)
         tally->has_witness_outside = tally->has_witness_outside || standing == STANDING_OUTSIDE;
     } else if (host->before == BEFORE_FAILING && standing >= STANDING_OUTSIDE) {
         tally->failing++;
-        tally->healed += standing <= STANDING_WELL;
+        tally->healed += standing <= STANDING_HEALTHY;
     }
 }
 
@@ -78,7 +78,7 @@ static struct tally tally_of(const struct fleet *fleet, const struct fleet_group
     /* An operator stops a few services. If most of them stop, the change has done that. */
     if (PLANT(STOPS_IGNORED, false, 2 * tally.stops > tally.services) &&
         fleet_is_concerned(fleet, group->row)) {
-        tally.harmed += tally.stops;
+        tally.failed += tally.stops;
         tally.lacking += tally.stops;
         tally.has_fault = true;
     }
@@ -90,15 +90,15 @@ static struct fleet_score score_of(const struct fleet *fleet, const struct tally
 {
     struct fleet_score score = {.reached = tally->reached,
                                 .tolerated = share_rounded_down(fleet->tolerance, tally->reached),
-                                .harmed = tally->harmed,
+                                .failed = tally->failed,
                                 .lacking = tally->lacking};
-    uint64_t survivors = tally->counts[STANDING_WELL];
+    uint64_t survivors = tally->counts[STANDING_HEALTHY];
 
     if (terms.excuses_lost) {
-        score.harmed -= tally->lost_early;
+        score.failed -= tally->lost_early;
     }
     if (terms.fails_pending) {
-        score.harmed += tally->silent;
+        score.failed += tally->silent;
     } else {
         survivors += tally->counts[STANDING_PENDING];
     }
@@ -108,7 +108,7 @@ static struct fleet_score score_of(const struct fleet *fleet, const struct tally
     return score;
 }
 
-/* ---- harm ---- */
+/* ---- failures ---- */
 
 static const struct fleet_host *find_failed_canary(const struct fleet *fleet, struct terms terms)
 {
@@ -142,7 +142,7 @@ static bool is_judged_alone(const struct fleet *fleet, const Wire__Rollout *row,
     return fleet_is_changed(fleet, row);
 }
 
-static struct fleet_verdict judge_harm(const struct fleet *fleet, struct terms terms)
+static struct fleet_verdict judge_failures(const struct fleet *fleet, struct terms terms)
 {
     struct fleet_verdict verdict = {.outcome = STAGE_PASSES, .proven_ms = UINT64_MAX};
     struct fleet_score *sum = &verdict.score;
@@ -154,11 +154,11 @@ static struct fleet_verdict judge_harm(const struct fleet *fleet, struct terms t
         const struct fleet_score score = score_of(fleet, &tally, terms);
         bool is_alone = is_judged_alone(fleet, group.row, &tally);
         sum->reached += score.reached;
-        sum->harmed += score.harmed;
+        sum->failed += score.failed;
         sum->lacking += score.lacking;
         verdict.has_fault = verdict.has_fault || tally.has_fault;
         verdict.is_partial = verdict.is_partial || (is_alone && score.lacking > score.tolerated);
-        if (is_alone && score.harmed > score.tolerated) {
+        if (is_alone && score.failed > score.tolerated) {
             verdict.failed_path = group.row;
             verdict.path_score = score;
         }
@@ -166,8 +166,8 @@ static struct fleet_verdict judge_harm(const struct fleet *fleet, struct terms t
     sum->tolerated = share_rounded_down(fleet->tolerance, sum->reached);
     verdict.is_partial = verdict.is_partial || sum->lacking > sum->tolerated;
     if (verdict.failed_canary != NULL || verdict.failed_path != NULL ||
-        sum->harmed > sum->tolerated) {
-        verdict.outcome = STAGE_HARMS;
+        sum->failed > sum->tolerated) {
+        verdict.outcome = STAGE_FAILS;
     }
     return verdict;
 }
@@ -201,11 +201,11 @@ static void check_paths(const struct fleet *fleet, bool is_canary_stage,
             tally.counts[STANDING_IGNORED] == group.count) {
             continue;
         }
-        /* A stage has a limited number of scouts, so a path might have to wait for a later one. */
+        /* A stage has a limited number of extra ranks, so a path might have to wait for a later one. */
         bool comes_later = !is_canary_stage && tally.counts[STANDING_OUTSIDE] != 0;
         bool is_untried = !tally.has_tried && !comes_later && !is_tried_nearby(fleet, group.row);
-        if (tally.counts[STANDING_WELL] != 0) {
-            verdict->proven_ms = MIN(verdict->proven_ms, tally.well_ms);
+        if (tally.counts[STANDING_HEALTHY] != 0) {
+            verdict->proven_ms = MIN(verdict->proven_ms, tally.healthy_ms);
         } else if (is_untried || (tally.reached != 0 && tally.has_witness_outside)) {
             verdict->outcome = STAGE_UNPROVEN;
             verdict->failed_path = group.row;
@@ -222,16 +222,16 @@ static void check_proof(const struct fleet *fleet, const struct tally *all, bool
     bool is_watched =
         all->reached + all->counts[STANDING_OUTSIDE] + all->counts[STANDING_ABSENT] != 0;
     bool has_fault = all->counts[STANDING_REFUSED] + all->counts[STANDING_UNHEALTHY] != 0;
-    bool is_unharmed = !is_canary_stage && verdict->score.harmed == 0;
+    bool is_unharmed = !is_canary_stage && verdict->score.failed == 0;
     /* An excused host has taken the place of one that the change might heal. */
     bool has_hope =
         all->has_witness_outside || (all->lost_early != 0 && all->healed != 0 && !has_fault);
     /* If no service runs, the checks of the stopped hosts are all the proof that there can be. */
     bool is_checked = is_unharmed && !has_hope && all->counts[STANDING_STOPPED] != 0 && !has_fault;
 
-    verdict->has_fault = has_fault && all->counts[STANDING_WELL] == 0;
-    if (all->counts[STANDING_WELL] != 0) {
-        verdict->proven_ms = all->well_ms;
+    verdict->has_fault = has_fault && all->counts[STANDING_HEALTHY] == 0;
+    if (all->counts[STANDING_HEALTHY] != 0) {
+        verdict->proven_ms = all->healthy_ms;
     } else if (is_watched && !is_checked) {
         verdict->outcome = STAGE_UNPROVEN;
         verdict->may_grow = is_unharmed && has_hope;
@@ -256,12 +256,12 @@ struct fleet_verdict fleet_judge(const struct fleet *fleet, bool is_canary_stage
                           .excuses_lost =
                               PLANT(DEAD_HOST_STOPS_REPAIR, false,
                                     concerned.healed > concerned.lost_early + others.lost_early)};
-    struct fleet_verdict verdict = judge_harm(fleet, terms);
+    struct fleet_verdict verdict = judge_failures(fleet, terms);
     verdict.is_repair = concerned.failing > 1;
     if (verdict.outcome == STAGE_PASSES && fleet->counts[STANDING_PENDING] != 0) {
         terms.fails_pending = true;
         verdict.outcome = STAGE_WAITS;
-        verdict.can_spare_pending = judge_harm(fleet, terms).outcome == STAGE_PASSES;
+        verdict.can_spare_pending = judge_failures(fleet, terms).outcome == STAGE_PASSES;
     } else if (verdict.outcome == STAGE_PASSES && fleet->needs_proof) {
         check_proof(fleet, &concerned, is_canary_stage, &verdict);
     }

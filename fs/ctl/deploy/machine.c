@@ -32,7 +32,7 @@
 #define QUICK_POLLS_MAX   25u
 #define QUICK_REPORTS_MAX 100u
 
-static const enum machine_deed deeds[] = {
+static const enum deploy_action actions[] = {
     [MACHINE_LOCKING] = DO_PIN,    [MACHINE_SURVEYING] = DO_POLL,
     [MACHINE_CLEARING] = DO_CLEAR, [MACHINE_REBASING] = DO_PIN,
     [MACHINE_SETTLING] = DO_POLL,  [MACHINE_CHANGING] = DO_CHANGE,
@@ -87,8 +87,8 @@ static Wire__Stage *describe_stage(struct machine *machine)
         *WIRE(Stage, stage, .number = machine->stage, .count = policy_stage_count(machine->policy));
     if (machine->stage != 0) {
         stage->rank = reach->rank;
-        stage->scouts = reach->scouts;
-        stage->n_scouts = reach->scout_count;
+        stage->extra_ranks = reach->extra_ranks;
+        stage->n_extra_ranks = reach->extra_rank_count;
         stage->is_repair = is_stage_live(machine) && machine->verdict.is_repair;
         stage->is_baking = machine->is_baking;
         stage->left_ms =
@@ -571,13 +571,13 @@ static enum machine_state after_success(struct machine *machine, const struct ma
 
 static void note_transaction(struct machine *machine, uint64_t zxid)
 {
-    enum machine_deed deed = deeds[machine->state];
+    enum deploy_action action = actions[machine->state];
 
-    if (deed == DO_CHANGE) {
+    if (action == DO_CHANGE) {
         machine->change_zxid = machine->state_zxid = zxid;
         machine->rollback_zxid = 0;
         machine->is_untested = true;
-    } else if (deed == DO_ROLL_BACK || deed == DO_CLEAR) {
+    } else if (action == DO_ROLL_BACK || action == DO_CLEAR) {
         machine->rollback_zxid = machine->state_zxid = zxid;
     }
 }
@@ -639,8 +639,8 @@ struct machine_action machine_step(struct machine *machine, const struct machine
         machine->fewest_awaited = UINT64_MAX;
         machine->grace_ms = 0;
     }
-    return (struct machine_action){.deed = deeds[next],
+    return (struct machine_action){.action = actions[next],
                                    .pause_ms =
                                        is_outage(event->err) ? RETRY_MS : poll_pause_ms(machine),
-                                   .op = deeds[next] == DO_PIN ? op_of_state(machine) : NULL};
+                                   .op = actions[next] == DO_PIN ? op_of_state(machine) : NULL};
 }

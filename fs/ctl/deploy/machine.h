@@ -44,7 +44,7 @@ enum machine_state {
 };
 
 /* Each transaction has `lock_zxid` and `state_zxid` as its conditions, and the driver describes it in fleet.change. */
-enum machine_deed {
+enum deploy_action {
     /* Wait for the leader, then read all hosts, and then whether the path has changed after state_zxid. */
     DO_POLL,
     DO_PIN,       /* send `op` */
@@ -56,7 +56,7 @@ enum machine_deed {
 };
 
 struct machine_action {
-    enum machine_deed deed;
+    enum deploy_action action;
     uint64_t pause_ms;   /* wait this long first */
     Wire__RolloutOp *op; /* without its address; valid until the next step */
 };

@@ -3,7 +3,7 @@
  * Carries out the changes of an installation, and keeps its records. See install.h.
  *
  * Invariants:
- *   1. Before a file at the place changes, its former content is durable in UNDO, and then PENDING is durable.
+ *   1. Before a file at the place changes, its former content is durable in ROLLBACK_DIR, and then PENDING is durable.
  *   2. A transaction is open exactly while PENDING exists. It ends by a rename or an unlink, which need no free space.
  *   3. Content that has not come from the tree is also saved permanently (originals.h).
  */
@@ -29,7 +29,7 @@
 /* Names in the private directory. */
 #define INSTALLED       "installed"
 #define PENDING         "pending"
-#define UNDO            "undo"
+#define ROLLBACK_DIR    "undo"
 #define RETURNING       "returning"
 #define RETURNING_OTHER "returning.other"
 
@@ -37,14 +37,14 @@
 
 #define CLOCK_STEP_S 2 /* two changes within this time may leave a file with the same times */
 
-/* One call of install_begin or install_undo. */
+/* One call of install_begin or install_roll_back. */
 struct work {
     struct install *install;
     struct manifest *manifest;
     int place;
     int source;
     int returning;
-    char undo_dir[PATH_MAX];
+    char rollback_dir[PATH_MAX];
     struct buffer list;     /* array of struct replacement */
     struct manifest strays; /* owns the paths in `list` that `manifest` lacks */
 };
@@ -68,18 +68,18 @@ static const char *store_of(const struct install *install)
 
 /* ---- both directions ---- */
 
-/* The source is UNDO if `source` is NULL. Call work_close in any case. */
+/* The source is ROLLBACK_DIR if `source` is NULL. Call work_close in any case. */
 static bool work_open(struct work *work, struct install *install, struct manifest *manifest,
                       const char *source)
 {
     *work = (struct work){
         .install = install, .manifest = manifest, .place = -1, .source = -1, .returning = -1};
-    if (!workdir_path(install->workdir, UNDO, work->undo_dir)) {
+    if (!workdir_path(install->workdir, ROLLBACK_DIR, work->rollback_dir)) {
         return fail_in_workdir(install);
     }
     /* If one of these two is missing, its first use fails with EBADF. */
     work->returning = files_open_root(install->incoming.returning_dir);
-    work->source = files_open_root(source != NULL ? source : work->undo_dir);
+    work->source = files_open_root(source != NULL ? source : work->rollback_dir);
     work->place = files_make_root(manifest->root, 0755) ? files_open_root(manifest->root) : -1;
     if (work->place < 0 && errno == ENOENT && lstat(manifest->root, &(struct stat){0}) == 0) {
         errno = ENOLINK;
@@ -208,8 +208,8 @@ static bool prepare(struct work *work, struct manifest_entry *entry)
         return true;
     }
     if (entry->before.type != 0 &&
-        !files_copy(work->place, entry->path, work->undo_dir, /* syncs */ true)) {
-        return fail(install, work->undo_dir, entry->path);
+        !files_copy(work->place, entry->path, work->rollback_dir, /* syncs */ true)) {
+        return fail(install, work->rollback_dir, entry->path);
     }
     if (!changes_log(&install->incoming, entry, copy, &install->notes)) {
         return fail(install, work->manifest->root, entry->path);
@@ -245,7 +245,7 @@ static bool plan_and_replace(struct work *work)
     struct manifest *plan = work->manifest;
     char file[PATH_MAX];
 
-    files_remove_all(work->undo_dir);
+    files_remove_all(work->rollback_dir);
     bool is_done = make_plan(install, plan);
     for (size_t i = 0; is_done && i < plan->count; i++) {
         is_done = prepare(work, &plan->entries[i]);
@@ -396,12 +396,12 @@ bool install_begin(struct install *install)
 
 static bool end(struct install *install, bool commits)
 {
-    char undo[PATH_MAX];
+    char rollback[PATH_MAX];
 
     if (!install->is_open) {
         return true;
     }
-    if (!workdir_path(install->workdir, UNDO, undo)) {
+    if (!workdir_path(install->workdir, ROLLBACK_DIR, rollback)) {
         return fail_in_workdir(install);
     }
     int dir = install->workdir->fd;
@@ -416,7 +416,7 @@ static bool end(struct install *install, bool commits)
     }
     manifest_done(&install->pending);
     install->is_open = false;
-    files_remove_all(undo);
+    files_remove_all(rollback);
     return true;
 }
 
@@ -449,7 +449,7 @@ static bool save_newer(struct work *work, const char *path, uint64_t type)
     return true;
 }
 
-static bool prepare_undo(struct work *work, const struct manifest_entry *entry)
+static bool prepare_rollback(struct work *work, const struct manifest_entry *entry)
 {
     struct fingerprint now;
 
@@ -486,7 +486,7 @@ static enum walk_step add_stray(void *arg, const char *path, const struct stat *
 }
 
 /* Saves and removes what others have put into a new directory, if a former file needs its name back. Call this after
- * prepare_undo, so that each directory comes before its content. */
+ * prepare_rollback, so that each directory comes before its content. */
 static bool prepare_strays(struct work *work, const struct manifest_entry *entry)
 {
     if (entry->after.type != S_IFDIR || entry->before.type == S_IFDIR || entry->before.type == 0) {
@@ -496,7 +496,7 @@ static bool prepare_strays(struct work *work, const struct manifest_entry *entry
            fail(work->install, work->manifest->root, entry->path);
 }
 
-bool install_undo(struct install *install)
+bool install_roll_back(struct install *install)
 {
     struct work work;
 
@@ -506,7 +506,7 @@ bool install_undo(struct install *install)
     bool is_done = work_open(&work, install, &install->pending, NULL);
     for (size_t i = 0; is_done && i < install->pending.count; i++) {
         const struct manifest_entry *entry = &install->pending.entries[i];
-        is_done = files_are_same(entry->before, entry->after) || prepare_undo(&work, entry);
+        is_done = files_are_same(entry->before, entry->after) || prepare_rollback(&work, entry);
     }
     for (size_t i = 0; is_done && i < install->pending.count; i++) {
         is_done = prepare_strays(&work, &install->pending.entries[i]);
@@ -514,7 +514,7 @@ bool install_undo(struct install *install)
     is_done = is_done && carry_out(&work);
     if (!is_done && install->error == EBADF) {
         errno = ENOENT;
-        (void)fail(install, work.undo_dir, "");
+        (void)fail(install, work.rollback_dir, "");
     }
     work_close(&work);
     return is_done;

@@ -3,7 +3,7 @@
  * Puts a private copy in its place on the host, as a transaction that survives a crash.
  *
  *     closed --install_begin--> open --install_commit--------------> closed, with the new files
- *                                 \----install_undo, install_abort--> closed, with the former files
+ *                                 \----install_rollback, install_abort--> closed, with the former files
  *
  * The functions block, and any one thread may call them. On failure they return false, and set `error` and `failed`.
  */
@@ -51,7 +51,7 @@ struct install {
 bool install_open(struct install *install, const char *name);
 
 /* Makes the source ready for its check, and for install_begin or install_show. Call this once for each version; `source` may
- * then change to a copy of the result. An open transaction must have been undone. */
+ * then change to a copy of the result. An open transaction must have been rolled back. */
 bool install_prepare(struct install *install);
 
 /* The same for the current version, which is only checked. Call install_resume in any case, to go on with the previous one. */
@@ -61,13 +61,13 @@ void install_resume(struct install *install);
 /* Adds the lines of a dry run to `notes`. */
 bool install_show(struct install *install, bool has_check);
 
-/* Saves the files that differ, and replaces them. An open transaction must have been undone, and is continued. After a
+/* Saves the files that differ, and replaces them. An open transaction must have been rolled back, and is continued. After a
  * failure the transaction may be open too. */
 bool install_begin(struct install *install);
 bool install_commit(struct install *install);
 
 /* Puts the saved files back, with new times. Can be repeated. */
-bool install_undo(struct install *install);
+bool install_roll_back(struct install *install);
 bool install_abort(struct install *install);
 
 /* True if the prepared version has other templates, or another .qvalues, than the last commit. */

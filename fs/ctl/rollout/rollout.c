@@ -10,11 +10,11 @@
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/resolve.h"
 #include "fs/ctl/rollout/rollout.h"
-#include "fs/ctl/watch/undoer.h"
+#include "fs/ctl/watch/rollback_service.h"
 
 /* Ids of the options that have no short form. */
-#define UNDO   1
-#define CHANGE 2
+#define ROLLBACK_DIR 1
+#define CHANGE       2
 
 /* One run of `status` or `wait`. */
 struct wait {
@@ -149,7 +149,7 @@ static enum ctl_exit verdict_of(const struct rollout_table *table, const struct 
 }
 
 /* True if more time would not change the outcome. A stuck host might return, but only a wait with a limit can hope for
- * that. An undo needs to hear the other hosts, as long as only hosts refuse that were sick before. */
+ * that. A rollback needs to hear the other hosts, as long as only hosts refuse that were sick before. */
 static bool is_final(const struct ctl *ctl, const struct rollout_table *table,
                      const struct wait *wait)
 {
@@ -161,7 +161,7 @@ static bool is_final(const struct ctl *ctl, const struct rollout_table *table,
         has_witness = has_witness || rollout_has_witness(table, table->rows[i]);
     }
     if (verdict == CTL_REFUSED) {
-        return !ctl->given[UNDO] || has_witness || counts.waiting == counts.stuck;
+        return !ctl->given[ROLLBACK_DIR] || has_witness || counts.waiting == counts.stuck;
     }
     bool needs_help = find_abandoned(table) != NULL || (!ctl->given['w'] && counts.stuck != 0);
     return verdict == CTL_OK || (needs_help && counts.waiting == counts.stuck);
@@ -191,7 +191,7 @@ static enum err poll_table(struct ctl *ctl, struct wait *wait, struct rollout_ta
     }
 }
 
-/* True if a running deploy is about to undo a refused change itself. Its user then sees the output of the refusal. */
+/* True if a running deploy is about to roll back a refused change itself. Its user then sees the output of the refusal. */
 static bool is_up_to_deploy(const struct rollout_table *table)
 {
     for (size_t i = 0; i < table->row_count; i++) {
@@ -203,9 +203,9 @@ static bool is_up_to_deploy(const struct rollout_table *table)
     return false;
 }
 
-/* The undo needs the reports of all hosts, which the polls leave out. */
-static void undo(struct ctl *ctl, const struct rollout_table *table, const struct wait *wait,
-                 json_t *json)
+/* The rollback needs the reports of all hosts, which the polls leave out. */
+static void rollback(struct ctl *ctl, const struct rollout_table *table, const struct wait *wait,
+                     json_t *json)
 {
     struct rollout_table all = {.row_count = 0};
     enum err err = rollout_read(ctl, wait->begin_zxid, /* all_reports */ true, &all);
@@ -217,28 +217,28 @@ static void undo(struct ctl *ctl, const struct rollout_table *table, const struc
     if (err != ERR_OK) {
         (void)fprintf(stderr, "quorumctl: rollout: cannot read the reports: %s\n", err_text(err));
     }
-    rollout_undo(ctl, table, err == ERR_OK ? &all : NULL, wait->begin_zxid, json);
+    rollout_roll_back(ctl, table, err == ERR_OK ? &all : NULL, wait->begin_zxid, json);
     rollout_table_done(&all);
 }
 
-/* The table is about the later change, so it is not shown. An undo means that a host has refused the named one. */
+/* The table is about the later change, so it is not shown. A rollback means that a host has refused the named one. */
 static enum ctl_exit finish_superseded(const struct ctl *ctl, const struct wait *wait)
 {
     const struct last_change *later = &wait->later;
-    bool is_undone = rollout_is_undo(later);
+    bool is_rolled_back = rollout_is_rollback(later);
 
     if (ctl->json) {
-        ctl_json_print(OBJECT(FIELD("result", is_undone ? "refused" : "superseded"),
+        ctl_json_print(OBJECT(FIELD("result", is_rolled_back ? "refused" : "superseded"),
                               FIELD("superseded_by", later->zxid)));
     }
-    (void)fprintf(stderr,
-                  "quorumctl: rollout %s: zxid %" PRIu64 " was %s by zxid %" PRIu64 " (%s)\n",
-                  ESCAPED(ctl->path), wait->change_zxid, is_undone ? "rolled back" : "superseded",
-                  later->zxid, ctl_quote(later->writer));
-    return is_undone ? CTL_REFUSED : CTL_INCOMPLETE;
+    (void)fprintf(
+        stderr, "quorumctl: rollout %s: zxid %" PRIu64 " was %s by zxid %" PRIu64 " (%s)\n",
+        ESCAPED(ctl->path), wait->change_zxid, is_rolled_back ? "rolled back" : "superseded",
+        later->zxid, ctl_quote(later->writer));
+    return is_rolled_back ? CTL_REFUSED : CTL_INCOMPLETE;
 }
 
-/* Prints the table, and undoes the refused changes if --undo was given. */
+/* Prints the table, and rolls back the refused changes if --undo was given. */
 static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
                             const struct wait *wait)
 {
@@ -253,8 +253,8 @@ static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
     if (code == CTL_INCOMPLETE) {
         explain_abandoned(ctl, find_abandoned(table));
     }
-    if (code == CTL_REFUSED && ctl->given[UNDO]) {
-        undo(ctl, table, wait, object);
+    if (code == CTL_REFUSED && ctl->given[ROLLBACK_DIR]) {
+        rollback(ctl, table, wait, object);
     }
     if (ctl->json) {
         const char *result = code == CTL_REFUSED ? "refused" : "incomplete";
@@ -274,10 +274,10 @@ static enum ctl_exit run_until(struct ctl *ctl, const char *argument, uint64_t u
     if (!parse_goal(ctl, &wait.goal) || !parse_change(ctl, &wait.change_zxid)) {
         return CTL_USAGE;
     }
-    if (ctl->given[UNDO]) {
-        undoer_accept();
+    if (ctl->given[ROLLBACK_DIR]) {
+        rollback_service_accept();
     }
-    if (!rollout_open(ctl, argument, ctl->given[UNDO] ? SESSION_TIMEOUT_MS_DEFAULT : 0,
+    if (!rollout_open(ctl, argument, ctl->given[ROLLBACK_DIR] ? SESSION_TIMEOUT_MS_DEFAULT : 0,
                       FEATURE_HISTORY) ||
         ctl_end(ctl, argument, follow_link(ctl)) != CTL_OK) {
         return CTL_FAILED;
@@ -418,7 +418,7 @@ static const struct action {
     enum ctl_exit (*run)(struct ctl *ctl, char **argv);
 } actions[] = {
     {"status", "PATH", 1, {'l', 'n'}, run_status},
-    {"wait", "PATH", 1, {'l', 'n', 'w', UNDO, CHANGE}, run_wait},
+    {"wait", "PATH", 1, {'l', 'n', 'w', ROLLBACK_DIR, CHANGE}, run_wait},
     {"only", "HOSTS PATH", 2, {0}, run_only},
     {"all", "PATH", 1, {CHANGE}, run_all},
     {"forget", "HOST PATH", 2, {0}, run_forget},
@@ -480,7 +480,7 @@ const struct command command_rollout = {
     .options = {{'l', "long", false},
                 {'n', "hosts", true},
                 {'w', "wait", true},
-                {UNDO, "undo", false},
+                {ROLLBACK_DIR, "undo", false},
                 {CHANGE, "change", true}},
     .arguments_min = 1,
     .arguments_max = 3,

@@ -9,8 +9,8 @@
 
 #define PIN_NOBODY          "," /* patterns that match no host */
 #define ROLLOUT_WAIT_MS_MAX (366 * UINT64_C(86400000))
-#define ROLLOUT_UNDO_PROGRAM \
-    "quorumctl undo" /* program name that the history records for an undo */
+#define ROLLOUT_ROLLBACK_PROGRAM \
+    "quorumctl undo" /* program name that the history records for a rollback */
 
 /* The session timeout of a deploy. Its hosts roll back when the session ends, so it must outlast a short outage. */
 #define DEPLOY_SESSION_MS 30000u
@@ -60,7 +60,7 @@ struct rollout_goal {
     uint64_t percent; /* required percentage of hosts; hosts that are away or pinned do not count */
 };
 
-/* The sums of all rows. `applied` leaves out the undo service. */
+/* The sums of all rows. `applied` leaves out the rollback service. */
 struct rollout_counts {
     uint64_t applied;
     uint64_t refused;
@@ -112,17 +112,17 @@ json_t *rollout_json(const struct rollout_table *table);
 json_t *rollout_paths_json(const struct rollout_table *table); /* the first list */
 json_t *rollout_report_json(const Wire__HostReport *report);   /* an element of the second */
 
-/* ---- rollout_undo.c ---- */
+/* ---- rollout_rollback.c ---- */
 
 /* True if the writer of a logged change is this program. */
 bool rollout_is_by(ProtobufCBinaryData writer, const char *program);
 
-/* True if `rollout wait --undo` or a deploy has made this change to undo another. */
-bool rollout_is_undo(const struct last_change *change);
+/* True if `rollout wait --undo` or a deploy has made this change to roll back another. */
+bool rollout_is_rollback(const struct last_change *change);
 
-/* Undoes the changes that hosts have refused, by restoring each affected path of the table. A path is skipped if it has
+/* Rolls back the changes that hosts have refused, by restoring each affected path of the table. A path is skipped if it has
  * changed again since `begin_zxid`. If `json` is NULL, prints the outcome for each path. Otherwise adds the outcomes to
- * `json` as the list "undo". `all` is the same table with all reports; if it is NULL, each undo fails. The client must
+ * `json` as the list "undo". `all` is the same table with all reports; if it is NULL, each rollback fails. The client must
  * have a session. */
-void rollout_undo(struct ctl *ctl, const struct rollout_table *table,
-                  const struct rollout_table *all, uint64_t begin_zxid, json_t *json);
+void rollout_roll_back(struct ctl *ctl, const struct rollout_table *table,
+                       const struct rollout_table *all, uint64_t begin_zxid, json_t *json);

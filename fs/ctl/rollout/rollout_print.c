@@ -25,7 +25,7 @@ static const char *state_name(Wire__HostState state)
 
 static const char *health_name(Wire__ServiceHealth health)
 {
-    if (health == WIRE__SERVICE_HEALTH__SERVICE_WELL) {
+    if (health == WIRE__SERVICE_HEALTH__SERVICE_HEALTHY) {
         return "well";
     }
     return health == WIRE__SERVICE_HEALTH__SERVICE_STOPPED ? "stopped" : "unhealthy";
@@ -33,7 +33,7 @@ static const char *health_name(Wire__ServiceHealth health)
 
 static bool has_service_trouble(const Wire__HostReport *report)
 {
-    return report->health != WIRE__SERVICE_HEALTH__SERVICE_WELL || report->edited;
+    return report->health != WIRE__SERVICE_HEALTH__SERVICE_HEALTHY || report->edited;
 }
 
 /* ---- as text ---- */
@@ -330,10 +330,10 @@ static void print_stuck(const struct rollout_table *table, bool is_long)
 
 static void print_service(const Wire__HostReport *report)
 {
-    bool is_well = report->health == WIRE__SERVICE_HEALTH__SERVICE_WELL;
+    bool is_healthy = report->health == WIRE__SERVICE_HEALTH__SERVICE_HEALTHY;
 
     print_word(report->host, 0);
-    if (!is_well) {
+    if (!is_healthy) {
         (void)printf(" is %s%s", health_name(report->health), report->edited ? " and" : " with ");
     }
     (void)fputs(report->edited ? " has local edits in its copy of " : "", stdout);
@@ -348,7 +348,7 @@ static void print_services(const struct rollout_table *table, bool is_long)
 {
     static const Wire__ServiceHealth worst_first[] = {WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY,
                                                       WIRE__SERVICE_HEALTH__SERVICE_STOPPED,
-                                                      WIRE__SERVICE_HEALTH__SERVICE_WELL};
+                                                      WIRE__SERVICE_HEALTH__SERVICE_HEALTHY};
     size_t count = 0;
 
     for (size_t kind = 0; kind < sizeof worst_first / sizeof worst_first[0]; kind++) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Judges a table of rollouts: whether the hosts run a change (docs/reference/deploys.md, "Waiting"), and how far an undo
+ * Judges a table of rollouts: whether the hosts run a change (docs/reference/deploys.md, "Waiting"), and how far a rollback
  * may go back. No function here does I/O.
  */
 #include "common/node/path.h"
@@ -13,10 +13,10 @@ static bool is_within(ProtobufCBinaryData path, ProtobufCBinaryData top)
 
 /* ---- do the hosts run the change? ---- */
 
-/* The undo service reports like a host, but runs nothing. */
+/* The rollback service reports like a host, but runs nothing. */
 static uint64_t running_hosts(const Wire__Rollout *row)
 {
-    return row->applied - row->undoers;
+    return row->applied - row->rollback_services;
 }
 
 static bool has_hosts(const Wire__Rollout *row)
@@ -135,7 +135,7 @@ enum ctl_exit rollout_verdict(const struct rollout_table *table, const struct ro
                                                                                 : CTL_INCOMPLETE;
 }
 
-/* ---- how far may an undo go back? ---- */
+/* ---- how far may a rollback go back? ---- */
 
 bool rollout_has_witness(const struct rollout_table *table, const Wire__Rollout *row)
 {
@@ -161,7 +161,7 @@ bool rollout_has_new_majority(const struct rollout_table *all, const Wire__Rollo
     return 2 * count > running_hosts(row) + row->refused + row->pinned;
 }
 
-/* The hosts of one path, and the change that is to be undone. */
+/* The hosts of one path, and the change that is to be rolled back. */
 struct vote {
     Wire__HostReport *const *reports;
     size_t count;

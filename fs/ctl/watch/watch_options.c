@@ -293,8 +293,8 @@ static bool combine(struct ctl *ctl, struct watch_options *out)
     out->rules.values_file = ctl->value[WATCH_VALUES];
     out->install = installs ? out->place : NULL;
     out->reloads = installs || out->exec != NULL || out->service != NULL;
-    out->may_undo = ctl->given[WATCH_NO_COPY];
-    out->copies = ctl->given['r'] && !out->may_undo;
+    out->may_roll_back = ctl->given[WATCH_NO_COPY];
+    out->copies = ctl->given['r'] && !out->may_roll_back;
     out->has_retry = ctl->given[WATCH_RETRY];
     out->restarts = ctl->given[WATCH_RESTART];
     out->goes_back = ctl->given[WATCH_BACK] || installs;

@@ -49,12 +49,13 @@ struct watch_options {
     uint64_t retry_ms;   /* 0: none */
     uint64_t health_interval_ms;
     struct host_rules rules;
-    bool copies;    /* the commands get a copy of a directory */
-    bool may_undo;  /* --no-copy: the command might be the undo service (undoer.h) */
-    bool has_retry; /* --retry was given */
-    bool restarts;  /* --restart */
-    bool goes_back; /* --back */
-    bool is_daemon; /* the watch has a file or a state, as under its unit */
+    bool copies; /* the commands get a copy of a directory */
+    bool
+        may_roll_back; /* --no-copy: the command might be the rollback service (rollback_service.h) */
+    bool has_retry;    /* --retry was given */
+    bool restarts;     /* --restart */
+    bool goes_back;    /* --back */
+    bool is_daemon;    /* the watch has a file or a state, as under its unit */
     char host[HOST_NAME_BYTES_MAX + 1];
 
     /* The texts, also those of struct ctl, point into these. */

@@ -11,7 +11,7 @@
  *   5. From FEATURE_LIVE_STAGES on, the entry that ends that session also closes the pin, which then admits no host.
  *
  * A row has pin_fields and the patterns. For a deploy there follow a NUL, lock_fields and the deployer. A stage
- * comes before lock_fields, as STAGE_MARK, stage_fields, the scouts and, with STAGE_IS_ROLLBACK, be64(rollback_zxid).
+ * comes before lock_fields, as STAGE_MARK, stage_fields, the extra ranks and, with STAGE_IS_ROLLBACK, be64(rollback_zxid).
  */
 #include "server/tree/rollout/pin.h"
 
@@ -25,13 +25,13 @@
 #include "server/tree/rollout/watched.h"
 #include "server/tree/update/event.h"
 
-#define KEY_HEAD_BYTES   10u /* 'Y' 'p' be64(directory) */
-#define PIN_ONLY         24u /* offset of the patterns, after pin_fields */
-#define LOCK_BYTES       16u
-#define STAGE_BYTES      27u   /* size of stage_fields */
-#define STAGE_MARK       0xffu /* no lock_zxid begins with this byte */
-#define SCOUTS_BYTES_MAX (8 * STAGE_SCOUTS_MAX)
-#define LEFT_MS_MAX      HISTORY_KEEP_MS_MAX /* so that the end of a stage cannot overflow */
+#define KEY_HEAD_BYTES        10u /* 'Y' 'p' be64(directory) */
+#define PIN_ONLY              24u /* offset of the patterns, after pin_fields */
+#define LOCK_BYTES            16u
+#define STAGE_BYTES           27u   /* size of stage_fields */
+#define STAGE_MARK            0xffu /* no lock_zxid begins with this byte */
+#define EXTRA_RANKS_BYTES_MAX (8 * STAGE_EXTRA_RANKS_MAX)
+#define LEFT_MS_MAX           HISTORY_KEEP_MS_MAX /* so that the end of a stage cannot overflow */
 
 /* Patterns that match no host. */
 static const struct node_name nobody = {.len = 1, .bytes = (const uint8_t *)","};
@@ -45,7 +45,7 @@ static const struct row_field stage_fields[] = {ROW_FIELD(pin_stage, rank, 8),
                                                 ROW_FIELD(pin_stage, count, 4),
                                                 ROW_FIELD(pin_stage, flags, 1),
                                                 ROW_FIELD(pin_stage, end_ns, 8),
-                                                ROW_FIELD(pin_stage, scouts.len, 2),
+                                                ROW_FIELD(pin_stage, extra_ranks.len, 2),
                                                 {0}};
 
 /* ---- watched paths ---- */
@@ -149,8 +149,8 @@ static void split_lock(struct pin *pin)
     if (at < end && *at == STAGE_MARK) {
         CHECK(end - at > STAGE_BYTES);
         fields_decode(stage_fields, at + 1, STAGE_BYTES, &pin->stage);
-        pin->stage.scouts.bytes = at + 1 + STAGE_BYTES;
-        at = pin->stage.scouts.bytes + pin->stage.scouts.len;
+        pin->stage.extra_ranks.bytes = at + 1 + STAGE_BYTES;
+        at = pin->stage.extra_ranks.bytes + pin->stage.extra_ranks.len;
     }
     if ((pin->stage.flags & STAGE_IS_ROLLBACK) != 0) {
         CHECK(end - at >= 8);
@@ -186,8 +186,8 @@ static size_t stage_encode(const struct pin_stage *stage, uint8_t *to)
     }
     to[0] = STAGE_MARK;
     fields_encode(stage_fields, stage, to + 1);
-    memcpy(to + 1 + STAGE_BYTES, stage->scouts.bytes, stage->scouts.len);
-    size_t len = 1 + STAGE_BYTES + stage->scouts.len;
+    memcpy(to + 1 + STAGE_BYTES, stage->extra_ranks.bytes, stage->extra_ranks.len);
+    size_t len = 1 + STAGE_BYTES + stage->extra_ranks.len;
     if ((stage->flags & STAGE_IS_ROLLBACK) != 0) {
         put_be64(to + len, stage->rollback_zxid);
         len += 8;
@@ -197,7 +197,7 @@ static size_t stage_encode(const struct pin_stage *stage, uint8_t *to)
 
 static void pin_store(struct tree *tree, const struct pin *pin)
 {
-    uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX + 2 + STAGE_BYTES + SCOUTS_BYTES_MAX + 8 +
+    uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX + 2 + STAGE_BYTES + EXTRA_RANKS_BYTES_MAX + 8 +
                 LOCK_BYTES + DEPLOYER_BYTES_MAX];
     size_t len = PIN_ONLY + pin->only.len;
 
@@ -283,8 +283,8 @@ uint64_t pin_rank(struct node_name host)
 
 static bool stage_admits(const struct pin_stage *stage, uint64_t rank)
 {
-    for (size_t at = 0; at < stage->scouts.len; at += 8) {
-        if (get_be64(stage->scouts.bytes + at) == rank) {
+    for (size_t at = 0; at < stage->extra_ranks.len; at += 8) {
+        if (get_be64(stage->extra_ranks.bytes + at) == rank) {
             return true;
         }
     }
@@ -294,8 +294,8 @@ static bool stage_admits(const struct pin_stage *stage, uint64_t rank)
 /* True if `wide` admits all hosts that `stage` admits. */
 static bool stage_is_within(const struct pin_stage *stage, const struct pin_stage *wide)
 {
-    for (size_t at = 0; at < stage->scouts.len; at += 8) {
-        if (!stage_admits(wide, get_be64(stage->scouts.bytes + at))) {
+    for (size_t at = 0; at < stage->extra_ranks.len; at += 8) {
+        if (!stage_admits(wide, get_be64(stage->extra_ranks.bytes + at))) {
             return false;
         }
     }
@@ -419,9 +419,10 @@ static bool has_valid_stage(const Wire__RolloutOp *op)
 {
     const Wire__Stage *stage = op->stage;
 
-    return stage == NULL || (op->only.len != 0 && (op->lock_zxid != 0 || op->deployer.len != 0) &&
-                             stage->count != 0 && stage->number <= stage->count &&
-                             stage->n_scouts <= STAGE_SCOUTS_MAX && stage->left_ms <= LEFT_MS_MAX);
+    return stage == NULL ||
+           (op->only.len != 0 && (op->lock_zxid != 0 || op->deployer.len != 0) &&
+            stage->count != 0 && stage->number <= stage->count &&
+            stage->n_extra_ranks <= STAGE_EXTRA_RANKS_MAX && stage->left_ms <= LEFT_MS_MAX);
 }
 
 static bool has_valid_forgets(const Wire__RolloutOp *op)
@@ -461,9 +462,10 @@ static bool has_room(const struct pins *pins, uint64_t dir)
     return pins->count < PINS_MAX && in_history < PINS_PER_HISTORY_MAX;
 }
 
-/* Returns the stage after the operation. Its scouts might point into `room`. */
+/* Returns the stage after the operation. Its extra ranks might point into `room`. */
 static struct pin_stage next_stage(const struct apply *apply, const struct pin *old,
-                                   const Wire__RolloutOp *op, uint8_t room[static SCOUTS_BYTES_MAX])
+                                   const Wire__RolloutOp *op,
+                                   uint8_t room[static EXTRA_RANKS_BYTES_MAX])
 {
     const Wire__Stage *stage = op->stage;
     bool stays = op->deployer.len != 0 || (stage == NULL && op->lock_zxid != 0 && !op->advances);
@@ -475,8 +477,8 @@ static struct pin_stage next_stage(const struct apply *apply, const struct pin *
     if (stage == NULL) {
         return (struct pin_stage){.count = 0};
     }
-    for (size_t i = 0; i < stage->n_scouts; i++) {
-        put_be64(room + 8 * i, stage->scouts[i]);
+    for (size_t i = 0; i < stage->n_extra_ranks; i++) {
+        put_be64(room + 8 * i, stage->extra_ranks[i]);
     }
     if (stage->left_ms == 0 ||
         __builtin_add_overflow(apply->now_ns, (int64_t)stage->left_ms * 1000000, &end_ns)) {
@@ -491,7 +493,7 @@ static struct pin_stage next_stage(const struct apply *apply, const struct pin *
                                             (stage->rollback_zxid != 0 ? STAGE_IS_ROLLBACK : 0)),
                               .rollback_zxid = stage->rollback_zxid,
                               .end_ns = end_ns,
-                              .scouts = name_of(room, 8 * stage->n_scouts)};
+                              .extra_ranks = name_of(room, 8 * stage->n_extra_ranks)};
 }
 
 /* Returns the pin after the operation, without its stage. `old` is NULL if the path has none. */
@@ -569,7 +571,7 @@ static enum err change_pin(struct apply *apply, const struct pins *pins,
         tell_hosts(apply, at, op, PIN_CHANGED);
         return ERR_OK;
     }
-    uint8_t room[SCOUTS_BYTES_MAX];
+    uint8_t room[EXTRA_RANKS_BYTES_MAX];
     struct pin pin = next_pin(apply, at, old, op);
     pin.stage = next_stage(apply, old, op, room);
     if (old != NULL && op->aborts) {

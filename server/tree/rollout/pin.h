@@ -28,7 +28,7 @@ struct pin_stage {
     uint8_t flags;
     int64_t end_ns;
     uint64_t rollback_zxid;
-    struct node_name scouts; /* be64 ranks */
+    struct node_name extra_ranks; /* be64 ranks */
 };
 
 struct pin {
@@ -107,7 +107,7 @@ struct report {
     /* The remaining fields are 0 below FEATURE_ROLLOUTS. */
     bool pinned;
     bool shallow;
-    bool undoes;
+    bool rolls_back;
     uint64_t sent_zxid; /* the entry of the ReportOp */
     uint64_t left_zxid; /* the entry that ended the session, or 0 */
     /* These two describe the host before the change that was the newest at sent_zxid. */

@@ -56,7 +56,7 @@ static const struct row_field extra_fields[] = {
     ROW_FIELD(report, unproven, 1),      {0},
 };
 
-#define FLAG_UNDOES        0x01u
+#define FLAG_ROLLS_BACK    0x01u
 #define FLAG_UNHEALTHY     0x02u
 #define FLAG_STOPPED       0x04u
 #define FLAG_EDITED        0x08u
@@ -139,7 +139,7 @@ static void sweep_store(struct tree *tree, const struct sweep *sweep)
 static uint8_t flags_encode(const struct report *report)
 {
     return (
-        uint8_t)((report->undoes ? FLAG_UNDOES : 0) |
+        uint8_t)((report->rolls_back ? FLAG_ROLLS_BACK : 0) |
                  (report->health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY ? FLAG_UNHEALTHY : 0) |
                  (report->health == WIRE__SERVICE_HEALTH__SERVICE_STOPPED ? FLAG_STOPPED : 0) |
                  (report->edited ? FLAG_EDITED : 0) |
@@ -148,7 +148,7 @@ static uint8_t flags_encode(const struct report *report)
 
 static void flags_decode(uint8_t flags, struct report *out)
 {
-    out->undoes = (flags & FLAG_UNDOES) != 0;
+    out->rolls_back = (flags & FLAG_ROLLS_BACK) != 0;
     out->edited = (flags & FLAG_EDITED) != 0;
     out->left_in_order = (flags & FLAG_LEFT_IN_ORDER) != 0;
     if ((flags & FLAG_UNHEALTHY) != 0) {
@@ -500,7 +500,7 @@ bool report_host_is_valid(ProtobufCBinaryData host)
 
 bool report_may_quote(const struct report *report)
 {
-    return report->refused || report->health != WIRE__SERVICE_HEALTH__SERVICE_WELL ||
+    return report->refused || report->health != WIRE__SERVICE_HEALTH__SERVICE_HEALTHY ||
            report->edited;
 }
 
@@ -524,7 +524,7 @@ static const struct report *predecessor_of(struct tree *tree, const struct repor
     return namesakes->count != 0 ? &namesakes->report[namesakes->count - 1] : NULL;
 }
 
-/* Keeps what the host ran before the newest change. An undo must not go behind that state. */
+/* Keeps what the host ran before the newest change. A rollback must not go behind that state. */
 static void carry_over(struct tree *tree, struct report *report, const struct report *before)
 {
     struct watched watched;
@@ -589,7 +589,7 @@ enum err tree_report(struct apply *apply, const void *message)
         .output = name_from_wire(op->output),
         .pinned = op->pinned,
         .shallow = op->shallow,
-        .undoes = op->undoes,
+        .rolls_back = op->rolls_back,
         .sent_zxid = apply->zxid,
         .health = op->health,
         .edited = op->edited,

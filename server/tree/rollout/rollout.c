@@ -387,7 +387,7 @@ static uint64_t allowed_zxid(struct page *page, const struct group *group, struc
  * history's oldest state, because a forbidden change might already have expired. */
 static bool is_pinned(struct page *page, const struct group *group, const struct report *report)
 {
-    uint64_t allowed = report->undoes ? 0 : allowed_zxid(page, group, report->host);
+    uint64_t allowed = report->rolls_back ? 0 : allowed_zxid(page, group, report->host);
 
     return allowed != 0 && (allowed < group->rollout.zxid || allowed < group->since_zxid);
 }
@@ -400,7 +400,7 @@ static bool is_lost(const struct page *page, const struct group *group, const st
     uint64_t begin_zxid = page->read->begin_zxid;
     bool has_left_in_wait = begin_zxid != 0 && report->left_zxid > begin_zxid;
 
-    if (report->undoes || (report->left_zxid <= zxid && !has_left_in_wait)) {
+    if (report->rolls_back || (report->left_zxid <= zxid && !has_left_in_wait)) {
         return false;
     }
     if (report->zxid < zxid) {
@@ -534,7 +534,7 @@ static void count_report(struct page *page, const struct report *report)
     bool says_why = standing.state == WIRE__HOST_STATE__HOST_WAITING && !report->refused &&
                     report->output.len != 0;
     bool has_trouble = !standing.is_away &&
-                       (report->health != WIRE__SERVICE_HEALTH__SERVICE_WELL || report->edited);
+                       (report->health != WIRE__SERVICE_HEALTH__SERVICE_HEALTHY || report->edited);
     if ((group->has_moved && state != WIRE__HOST_STATE__HOST_WAITING) ||
         (standing.is_away && report_is_revoked(page->tree, report))) {
         return;
@@ -542,7 +542,8 @@ static void count_report(struct page *page, const struct report *report)
     list_group(page, group);
     ++*counts[state];
     group->rollout.stuck += is_stuck;
-    group->rollout.undoers += state == WIRE__HOST_STATE__HOST_APPLIED && report->undoes;
+    group->rollout.rollback_services +=
+        state == WIRE__HOST_STATE__HOST_APPLIED && report->rolls_back;
     group->rollout.missed +=
         state == WIRE__HOST_STATE__HOST_AWAY && report->zxid < group->rollout.zxid;
     if (has_trouble) {

@@ -28,7 +28,7 @@ static void end_action(struct job *job, enum err err)
 {
     struct machine_event event = {.err = err, .now_ms = 1, .synced_ms = 1};
 
-    if (err == ERR_OK && job->action.deed == DO_POLL) {
+    if (err == ERR_OK && job->action.action == DO_POLL) {
         event.table = &job->table;
     } else if (err == ERR_OK) {
         event.zxid = job->zxid++;
@@ -50,7 +50,7 @@ static void begin_commit(struct job *job)
 
     *job = (struct job){
         .machine = {.policy = &policy, .feature_level = FEATURE_LEVEL_MAX, .tell = ignore_news},
-        .action.deed = DO_PIN,
+        .action.action = DO_PIN,
         .zxid = ITERATION,
         .row = *WIRE(Rollout, rollout, .path = wire_text("/app"), .lock_zxid = ITERATION,
                      .only_zxid = ITERATION),

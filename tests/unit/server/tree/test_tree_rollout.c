@@ -517,13 +517,13 @@ TEST_F(only_the_offline_agents_of_a_host_are_forgotten_and_not_during_a_deploy)
 TEST_F(a_pin_shows_the_state_that_its_rollback_has_restored)
 {
     struct tree_rollout_page *page = NULL;
-    uint64_t scouts[] = {5};
+    uint64_t extra_ranks[] = {5};
 
     assert_ok(take_iteration(NGINX, ","));
     uint64_t lock_zxid = last_zxid();
     assert_ok(PIN_OP(NGINX, .lock_zxid = lock_zxid, .only = wire_text(","), .advances = true,
-                     .stage = WIRE(Stage, stage, .count = 1, .n_scouts = 1, .scouts = scouts,
-                                   .rollback_zxid = lock_zxid)));
+                     .stage = WIRE(Stage, stage, .count = 1, .n_extra_ranks = 1,
+                                   .extra_ranks = extra_ranks, .rollback_zxid = lock_zxid)));
     reopen();
     assert_ok(read_as_host("a", NGINX, &page));
     assert_int_equal(page->rollouts[0]->rollback_zxid, lock_zxid);

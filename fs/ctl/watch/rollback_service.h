@@ -10,10 +10,10 @@
 
 /* The watch calls this before a command. If `is_offered` is set and the file can be created, stores its name in
  * *out_name, which must start zeroed. */
-void undoer_offer(bool is_offered, struct buffer *out_name);
+void rollback_service_offer(bool is_offered, struct buffer *out_name);
 
 /* The watch calls this after the command. Removes the file and frees its name. */
-bool undoer_has_accepted(struct buffer *name);
+bool rollback_service_has_accepted(struct buffer *name);
 
 /* `rollout wait --undo` calls this. Does nothing unless a watch has made the offer. */
-void undoer_accept(void);
+void rollback_service_accept(void);

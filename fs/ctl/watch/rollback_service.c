@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The file through which a command tells its watch that it undoes changes. See undoer.h.
+ * The file through which a command tells its watch that it rolls back changes. See rollback_service.h.
  */
-#include "fs/ctl/watch/undoer.h"
+#include "fs/ctl/watch/rollback_service.h"
 
 #include <fcntl.h>
 #include <stdlib.h>
@@ -13,7 +13,7 @@
 
 #define VARIABLE "QUORUMFS_UNDOER"
 
-void undoer_offer(bool is_offered, struct buffer *out_name)
+void rollback_service_offer(bool is_offered, struct buffer *out_name)
 {
     int file = -1;
 
@@ -30,7 +30,7 @@ void undoer_offer(bool is_offered, struct buffer *out_name)
     CHECK(setenv(VARIABLE, (const char *)out_name->data, /* overwrite */ 1) == 0);
 }
 
-bool undoer_has_accepted(struct buffer *name)
+bool rollback_service_has_accepted(struct buffer *name)
 {
     struct stat status = {.st_size = 0};
 
@@ -42,7 +42,7 @@ bool undoer_has_accepted(struct buffer *name)
     return status.st_size != 0;
 }
 
-void undoer_accept(void)
+void rollback_service_accept(void)
 {
     const char *name = getenv(VARIABLE);
     int file = name != NULL ? open(name, O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC) : -1;
