@@ -10,7 +10,7 @@ SOURCES_net := $(call in_folders,common/net)
 SOURCES_server := $(filter-out server/host/main.c server/static/%,$(call in_folders,server server/* server/*/*))
 SOURCES_fsclient := $(call in_folders,fs/client)
 SOURCES_mount := $(filter-out fs/mount/main.c,$(call in_folders,fs/mount fs/mount/*))
-SOURCES_ctl := $(filter-out fs/ctl/main.c,$(call in_folders,fs/ctl fs/ctl/* fs/migrate fs/zookeeper))
+SOURCES_ctl := $(filter-out fs/ctl/main.c,$(call in_folders,fs/ctl fs/ctl/*))
 # Stand-ins replace functions of the programs, so they are linked only into the tests that need them.
 SOURCES_standin := tests/lib/mount_fixture.c tests/lib/locks.c
 SOURCES_testlib := $(filter-out $(SOURCES_standin),$(call in_folders,tests/lib))

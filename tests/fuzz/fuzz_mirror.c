@@ -10,7 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/wire/frame.h"
-#include "fs/mount/mirror/copy_file.h"
+#include "fs/mount/mirror_copy/copy_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

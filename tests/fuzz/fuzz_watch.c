@@ -9,7 +9,7 @@
 
 #include "common/base/check.h"
 #include "fs/ctl/agent/unit.h"
-#include "fs/ctl/local/manifest.h"
+#include "fs/ctl/install/manifest.h"
 #include "fs/ctl/watch/watch_options.h"
 
 extern const struct command command_watch;

@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "common/base/disk.h"
-#include "fs/ctl/local/blocking.h"
-#include "fs/ctl/local/preview.h"
+#include "fs/ctl/install/blocking.h"
+#include "fs/ctl/install/preview.h"
 
 /* One run of the check. */
 struct run {

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/disk.h"
-#include "fs/ctl/local/blocking.h"
+#include "fs/ctl/install/blocking.h"
 
 void commits_load(struct commits_file *file, const char *directory)
 {

@@ -12,7 +12,7 @@
 #include "fs/ctl/agent/service.h"
 #include "fs/ctl/agent/state.h"
 #include "fs/ctl/core/resolve.h"
-#include "fs/ctl/local/install.h"
+#include "fs/ctl/install/install.h"
 
 /* As in quorumfs-watch@.service. */
 #define UNIT_FILES  "/etc/quorumfs/watches"

@@ -7,7 +7,7 @@
 
 #include "fs/ctl/agent/context.h"
 #include "fs/ctl/agent/kept.h"
-#include "fs/ctl/local/install.h"
+#include "fs/ctl/install/install.h"
 
 struct host_files {
     struct context *context;

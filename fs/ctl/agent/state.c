@@ -18,7 +18,7 @@
 #include "common/base/limits.h"
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/subtree.h"
-#include "fs/ctl/local/blocking.h"
+#include "fs/ctl/install/blocking.h"
 
 #define COPY_TRIES 3u
 /* The value of QUORUMFS_DIR if there is no copy. An empty value would be dangerous, because

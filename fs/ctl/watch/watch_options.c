@@ -14,7 +14,7 @@
 #include "common/base/nearest.h"
 #include "common/host/parse.h"
 #include "common/node/path.h"
-#include "fs/ctl/local/files.h"
+#include "fs/ctl/install/files.h"
 #include "fs/ctl/template/template.h"
 
 #define DEBOUNCE_MS_DEFAULT 100u

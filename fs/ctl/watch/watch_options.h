@@ -6,7 +6,7 @@
 
 #include "common/host/ini.h"
 #include "fs/ctl/core/ctl.h"
-#include "fs/ctl/local/incoming.h"
+#include "fs/ctl/install/incoming.h"
 
 /* The ids of the options that have no short form. */
 enum {

@@ -23,7 +23,7 @@
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/opened_path.h"
-#include "fs/mount/mirror/answers.h"
+#include "fs/mount/mirror_copy/answers.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/nodes/listing.h"

@@ -9,8 +9,8 @@
 
 #include "common/base/check.h"
 #include "fs/mount/changes/changes.h"
-#include "fs/mount/mirror/answers.h"
-#include "fs/mount/mirror/copy_follow.h"
+#include "fs/mount/mirror_copy/answers.h"
+#include "fs/mount/mirror_copy/copy_follow.h"
 
 /* Gives the node's inode the content, which readers might still need when the copy no longer has it. Returns the inode, or
  * NULL if the mount has none. */

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "fs/mount/mirror/backlog.h"
+#include "fs/mount/mirror_copy/backlog.h"
 
 /* Gives the mount the applied messages of the backlog. */
 void copy_switch_deliver(struct mount *mount, struct backlog *backlog);

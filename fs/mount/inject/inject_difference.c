@@ -5,7 +5,7 @@
  */
 #include "fs/mount/inject/inject_internal.h"
 
-#include "fs/mount/mirror/copy.h"
+#include "fs/mount/mirror_copy/copy.h"
 
 struct difference {
     struct injection *injection;

@@ -16,7 +16,7 @@
 #include "common/base/logging.h"
 #include "common/node/path.h"
 #include "fs/client/watch.h"
-#include "fs/mount/mirror/copy.h"
+#include "fs/mount/mirror_copy/copy.h"
 
 #define NAMES_IN_FLIGHT 64u
 

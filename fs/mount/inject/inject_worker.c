@@ -16,7 +16,7 @@
 
 #include "common/base/check.h"
 #include "common/base/logging.h"
-#include "fs/mount/mirror/copy.h"
+#include "fs/mount/mirror_copy/copy.h"
 
 #define STUCK_MS      5000u /* a worker is abandoned if one operation takes this long */
 #define WATCH_TICK_MS 1000u

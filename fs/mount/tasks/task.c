@@ -15,7 +15,7 @@
 #include "common/base/check.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/device.h"
-#include "fs/mount/mirror/answers.h"
+#include "fs/mount/mirror_copy/answers.h"
 
 /* A request that is interrupted by a signal gets this much time to finish, or longer if an answer is expected
  * (defers_signal). The reason is that even SIGCHLD and SIGURG cause an INTERRUPT, and many programs do not expect EINTR

@@ -2,7 +2,7 @@
  *
  * Tests of the decisions about a host's files: permissions, dropped names, patterns and submodules.
  */
-#include "fs/ctl/local/manifest.h"
+#include "fs/ctl/install/manifest.h"
 #include "fs/ctl/restore/submodule.h"
 #include "tests/lib/test.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/mirror/backlog: the next copy moves only from the end of one log entry to the end of another.
+ * Tests of fs/mount/mirror_copy/backlog: the next copy moves only from the end of one log entry to the end of another.
  */
-#include "fs/mount/mirror/backlog.h"
+#include "fs/mount/mirror_copy/backlog.h"
 
 #include "tests/lib/asserts.h"
 #include "tests/lib/test.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/mirror/copy_file: whatever happens to the file, it gives a state that was saved, or is refused.
+ * Tests of fs/mount/mirror_copy/copy_file: whatever happens to the file, it gives a state that was saved, or is refused.
  */
-#include "fs/mount/mirror/copy_file.h"
+#include "fs/mount/mirror_copy/copy_file.h"
 
 #include <inttypes.h>
 #include <sys/param.h>

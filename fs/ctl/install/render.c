@@ -1,0 +1,333 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The files behind template.h and values.h. See render.h.
+ *
+ * A template is overwritten and renamed, so its result has its owner, mode and ACL without a further call. Only the agent
+ * can reach the copy, so paths below it need no care.
+ */
+#include "fs/ctl/install/render.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "common/base/disk.h"
+#include "fs/ctl/template/template.h"
+
+#define READ_FLAGS (O_NONBLOCK | O_CLOEXEC) /* a FIFO must not block the agent */
+
+/* One call of render_copy. */
+struct work {
+    struct render *render;
+    struct values values;
+    bool has_host_values;
+    struct buffer text;
+    struct buffer result;
+    uint64_t result_bytes; /* of all results so far */
+};
+
+/* Turns the error of a pure function into errno. */
+static bool is_ok(enum err err)
+{
+    if (err != ERR_OK) {
+        errno = err == ERR_CONFIG ? EINVAL : ENOMEM;
+    }
+    return err == ERR_OK;
+}
+
+static bool refuse(struct buffer *problem, const char *file, const char *text)
+{
+    return is_ok(values_refuse(problem, file, 0, "%s", text));
+}
+
+/* Sets `out` to the content of a regular file, but stops after more than bytes_max. */
+static bool read_file(int fd, const struct stat *status, size_t bytes_max, struct buffer *out)
+{
+    size_t block = MIN((size_t)status->st_size, bytes_max) + 1;
+    ssize_t len = 1;
+
+    buffer_clear(out);
+    while (len > 0 && out->len <= bytes_max) {
+        uint8_t *room = buffer_reserve(out, block);
+        len = room != NULL ? read(fd, room, block) : -1;
+        out->len += len > 0 ? (size_t)len : 0;
+    }
+    return len >= 0;
+}
+
+/* Notes work->text as a source of the version. */
+static void add_source(struct work *work, const char *path, const struct stat *status)
+{
+    const uint64_t fields[] = {
+        XXH3_64bits_withSeed(path, strlen(path), XXH3_64bits(work->text.data, work->text.len)),
+        status->st_mode, status->st_uid, status->st_gid};
+
+    work->render->version += fields[0];
+    work->render->stamp += XXH3_64bits(fields, sizeof fields);
+}
+
+/* ---- values ---- */
+
+/* True if others cannot reach or read the file. Unknown counts as closed. */
+static bool is_closed(const char *file, const struct stat *status)
+{
+    char path[PATH_MAX];
+    struct stat dir;
+    bool is_open =
+        !permissions_are_closed(S_IFREG, status->st_mode) && realpath(file, path) != NULL;
+
+    while (is_open && files_parent_len(path) != 0) {
+        path[files_parent_len(path)] = '\0';
+        is_open = stat(path, &dir) == 0 && !permissions_are_closed(S_IFDIR, dir.st_mode);
+    }
+    return !is_open;
+}
+
+static bool add_host_values(struct values *values, const char *name, struct buffer *problem)
+{
+    struct buffer bytes = {0};
+    struct values_file file = {.name = name, .bytes = &bytes, .origin = VALUES_OF_HOST};
+    struct stat status;
+    bool is_done = false;
+    int fd = open(name, O_RDONLY | O_NOCTTY | READ_FLAGS);
+
+    if (fd < 0 || fstat(fd, &status) != 0 ||
+        (S_ISREG(status.st_mode) && !read_file(fd, &status, INI_BYTES_MAX, &bytes))) {
+        is_done = is_ok(values_refuse(problem, name, 0, "%s; this host needs its file 'values'",
+                                      strerror(errno)));
+    } else if (!S_ISREG(status.st_mode)) {
+        is_done = refuse(problem, name, TEMPLATE_NOT_REGULAR);
+    } else {
+        file.is_secret = is_closed(name, &status);
+        is_done = is_ok(values_add(values, &file, problem));
+    }
+    buffer_done(&bytes);
+    return disk_close(fd, is_done);
+}
+
+/* A version without templates does not need the host's file, so a rollback works without it. */
+static bool need_host_values(struct work *work)
+{
+    const struct render *render = work->render;
+
+    if (work->has_host_values || render->values_file == NULL) {
+        return true;
+    }
+    work->has_host_values = true;
+    return add_host_values(&work->values, render->values_file, render->problem);
+}
+
+/* Reads .qvalues, and removes it from the copy. */
+static bool take_version_values(struct work *work)
+{
+    const struct render *render = work->render;
+    struct stat status;
+
+    if (fstatat(render->copy_fd, VALUES_NAME, &status, AT_SYMLINK_NOFOLLOW) != 0) {
+        return errno == ENOENT;
+    }
+    if (!S_ISREG(status.st_mode)) {
+        return refuse(render->problem, VALUES_NAME, TEMPLATE_NOT_REGULAR);
+    }
+    int fd = openat(render->copy_fd, VALUES_NAME, O_RDONLY | READ_FLAGS);
+    if (fd < 0 || !disk_close(fd, read_file(fd, &status, INI_BYTES_MAX, &work->text))) {
+        return false;
+    }
+    add_source(work, "/" VALUES_NAME, &status);
+    const struct values_file file = {.name = VALUES_NAME,
+                                     .bytes = &work->text,
+                                     .origin = VALUES_OF_VERSION,
+                                     .is_secret = permissions_are_closed(S_IFREG, status.st_mode)};
+    return is_ok(values_add(&work->values, &file, render->problem)) &&
+           unlinkat(render->copy_fd, VALUES_NAME, 0) == 0;
+}
+
+/* ---- one template ---- */
+
+/* Sets `out` to a result that the agent has installed. Returns false if there is none, or if the check has changed it. */
+static bool read_installed(const struct render *render, const char *path, struct buffer *out)
+{
+    const struct manifest_entry *entry = manifest_get(render->installed, path);
+    struct stat status;
+
+    if (entry->ownership == OWNED_BY_HOST || (render->is_current && entry->is_rendered)) {
+        return false;
+    }
+    int dir = files_open_dir(render->place_fd, path, files_parent_len(path));
+    int fd =
+        dir >= 0
+            ? disk_close(dir, openat(dir, files_name(path), O_RDONLY | O_NOFOLLOW | READ_FLAGS))
+            : -1;
+    return fd >= 0 && disk_close(fd, fstat(fd, &status) == 0 && S_ISREG(status.st_mode) &&
+                                         read_file(fd, &status, TEMPLATE_RESULT_BYTES_MAX, out));
+}
+
+/* The host's file may have changed while no agent ran. The service still knows the installed secrets, and may print them. */
+static bool find_earlier_secrets(struct work *work, const struct template_file *file,
+                                 const char *result)
+{
+    struct buffer earlier = {0};
+    bool is_done = !read_installed(work->render, result, &earlier) ||
+                   is_ok(template_find_secrets(file, &work->values, &earlier, &work->result));
+
+    buffer_done(&earlier);
+    return is_done;
+}
+
+/* Sets work->result for the template in work->text. */
+static bool make_result(struct work *work, const char *path, const char *result,
+                        bool *out_has_secret)
+{
+    const struct render *render = work->render;
+    const struct template_file file = {.name = path + 1, .text = &work->text};
+
+    buffer_clear(&work->result);
+    if (subtree_patterns_cover(render->excludes, result, /* is_dir */ false)) {
+        return is_ok(template_check(&file, &work->values, render->problem));
+    }
+    if (render->is_current && read_installed(render, result, &work->result)) {
+        *out_has_secret =
+            permissions_are_closed(S_IFREG, manifest_get(render->installed, result)->tree_mode);
+        return is_ok(template_check(&file, &work->values, render->problem));
+    }
+    if (!need_host_values(work) || !is_ok(template_render(&file, &work->values, render->problem,
+                                                          &work->result, out_has_secret))) {
+        return false;
+    }
+    work->result_bytes += work->result.len;
+    if (work->result_bytes > RELOAD_BYTES_MAX) {
+        return is_ok(values_refuse(render->problem, file.name, 0,
+                                   "all results together exceed %u MiB; watch subdirectories",
+                                   (unsigned)(RELOAD_BYTES_MAX / MIB)));
+    }
+    return !*out_has_secret || !render->reads_earlier || find_earlier_secrets(work, &file, result);
+}
+
+static bool change_mode(int root, const char *path, uint32_t added, uint32_t removed)
+{
+    struct file_permissions permissions;
+
+    if (!files_get_permissions(root, path, &permissions)) {
+        return false;
+    }
+    permissions_chmod(&permissions.access, (permissions.access.mode | added) & ~removed);
+    return files_set_permissions(root, path, &permissions, /* syncs */ false);
+}
+
+/* Opens a template for writing. Adds the bits that it had to set for that to *lent. */
+static int open_template(int root, const char *path, uint32_t *lent)
+{
+    int fd = openat(root, path + 1, O_RDWR | READ_FLAGS);
+
+    if (fd >= 0 || errno != EACCES || !change_mode(root, path, S_IWUSR, 0)) {
+        return fd;
+    }
+    *lent |= S_IWUSR;
+    return openat(root, path + 1, O_RDWR | READ_FLAGS);
+}
+
+static bool overwrite(int fd, const struct buffer *old, const struct buffer *new)
+{
+    return lseek(fd, 0, SEEK_SET) == 0 && disk_write_all(fd, new->data, new->len) == 0 &&
+           (new->len >= old->len || ftruncate(fd, (off_t) new->len) == 0);
+}
+
+static bool render_one(struct work *work, const char *result)
+{
+    char path[PATH_MAX];
+    struct stat status;
+    int root = work->render->copy_fd;
+    uint32_t removed = 0;
+    bool has_secret = false;
+    int fd =
+        files_format(path, "%s" TEMPLATE_SUFFIX, result) ? open_template(root, path, &removed) : -1;
+
+    if (fd < 0 || fstat(fd, &status) != 0 ||
+        !read_file(fd, &status, FILE_BYTES_LIMIT, &work->text)) {
+        return disk_close(fd, false);
+    }
+    add_source(work, path, &status);
+    if (!disk_close(fd, make_result(work, path, result, &has_secret) &&
+                            overwrite(fd, &work->text, &work->result))) {
+        return false;
+    }
+    removed |= has_secret ? status.st_mode & S_IRWXO : 0;
+    return (removed == 0 || change_mode(root, path, 0, removed)) &&
+           renameat(root, path + 1, root, result + 1) == 0;
+}
+
+/* ---- the copy ---- */
+
+static enum walk_step list_template(void *arg, const char *path, const struct stat *status)
+{
+    struct render *render = arg;
+    char result[PATH_MAX];
+    size_t len = template_result_len(path);
+
+    if (files_parent_len(path) != 0 && strcmp(files_name(path), VALUES_NAME) == 0 &&
+        !subtree_patterns_cover(render->excludes, path, /* is_dir */ false)) {
+        (void)buffer_printf(render->notes,
+                            "warning: %s is an ordinary file; only the " VALUES_NAME
+                            " at the top of 'path' gives values%c",
+                            path + 1, '\0');
+    }
+    if (len == 0) {
+        return WALK_ON;
+    }
+    (void)files_format(result, "%.*s", (int)len, path);
+    if (!S_ISREG(status->st_mode)) {
+        (void)refuse(render->problem, path + 1, TEMPLATE_NOT_REGULAR);
+        return WALK_FAIL;
+    }
+    if (fstatat(render->copy_fd, result + 1, &(struct stat){0}, AT_SYMLINK_NOFOLLOW) == 0) {
+        (void)refuse(render->problem, path + 1, TEMPLATE_HAS_RESULT);
+        return WALK_FAIL;
+    }
+    return manifest_add(&render->templates, result, OWNED) != NULL ? WALK_ON : WALK_FAIL;
+}
+
+bool render_copy(struct render *render)
+{
+    struct work work = {.render = render};
+    bool is_done = is_ok(values_init(&work.values, render->host)) &&
+                   files_walk(render->copy, "", list_template, render) &&
+                   take_version_values(&work);
+
+    manifest_sort(&render->templates);
+    for (size_t i = 0; is_done && i < render->templates.count; i++) {
+        is_done = render_one(&work, render->templates.entries[i].path);
+    }
+    is_done = is_done && is_ok(values_check_use(&work.values, VALUES_NAME, render->problem));
+    int error = errno;
+    if (render->secrets != NULL && work.values.secrets != NULL) {
+        omap_take(render->secrets, work.values.secrets);
+    }
+    values_done(&work.values);
+    buffer_done(&work.text);
+    buffer_done(&work.result);
+    errno = error;
+    return is_done;
+}
+
+void render_done(struct render *render)
+{
+    manifest_done(&render->templates);
+}
+
+void render_read_secrets(const char *host, const char *values_file, struct omap *secrets)
+{
+    struct values values;
+    struct buffer problem = {0};
+
+    if (values_init(&values, host) == ERR_OK) {
+        (void)add_host_values(&values, values_file, &problem);
+        omap_take(secrets, values.secrets);
+    }
+    values_done(&values);
+    buffer_done(&problem);
+}

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Renders the templates of a private copy (docs/using/templates.md). Afterwards the copy looks like a version that has
+ * only the results. The functions block.
+ */
+#pragma once
+
+#include "common/base/omap.h"
+#include "fs/ctl/install/manifest.h"
+
+/* The caller sets the fields before `version`, and zeroes the rest. */
+struct render {
+    const char *host;
+    const char *values_file;     /* the host's own; may be NULL */
+    const char *const *excludes; /* these results need no values */
+    const char *copy;
+    int copy_fd;
+    int place_fd; /* -1 if the place is missing */
+    const struct manifest *installed;
+    bool is_current; /* the host runs this version, so its installed results are the right ones */
+    bool reads_earlier;   /* the installed results may have secrets that the caller does not know */
+    struct omap *secrets; /* gets the secrets of the host, as in mask.h; may be NULL */
+    struct buffer *problem; /* gets the mistake that fails the version */
+    struct buffer *notes;   /* gets warnings, each with a zero byte */
+
+    uint64_t version;          /* a hash of the names and data of the templates and of .qvalues */
+    uint64_t stamp;            /* the same with their modes; 0 if there are none */
+    struct manifest templates; /* by the paths of their results; sorted */
+};
+
+/* On failure, returns false and sets errno, to EINVAL if there is a problem. Call render_done in any case. */
+bool render_copy(struct render *render);
+void render_done(struct render *render);
+
+/* Adds the secrets of a host's file to the map, as far as it can be read. */
+void render_read_secrets(const char *host, const char *values_file, struct omap *secrets);

@@ -1,0 +1,283 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Migrates a tree between ZooKeeper and the ensemble. The source and the target are called sides. Each side implements
+ * struct migrate_side and can have many operations in flight.
+ *
+ *     migrate_command.c         the commands import and export
+ *     migrate.c                 the tree walk, which reads, creates, compares and counts nodes
+ *     migrate_zookeeper.c       a running ZooKeeper as a side, through its C library
+ *     migrate_ensemble.c        the ensemble as a side, through the native protocol
+ *     migrate_files.c           the files of a ZooKeeper server as a side
+ *     migrate_place.c           parses zk://HOST:PORT/PATH and asks those servers for their newest zxid
+ *     migrate_follow.c          runs the import, and repeats it while the source still has clients
+ *     migrate_seen.c            the set of nodes that earlier imports have copied
+ *     migrate_summary.c         prints progress, errors, counts and what could not be copied
+ *
+ * Everything runs on the loop of struct ctl. Only migrate_zookeeper.c deals with the threads of ZooKeeper's library.
+ */
+#pragma once
+
+#include <sys/queue.h>
+
+#include "fs/ctl/core/ctl.h"
+#include "fs/ctl/migrate/migrate_place.h"
+#include "fs/ctl/migrate/migrate_seen.h"
+
+struct migrate_dir;
+struct migrate_task;
+
+/* Versions and times. They are copied because applications may have stored them. */
+struct migrate_stamp {
+    uint32_t version; /* data version */
+    uint32_t aversion;
+    int64_t birth_ns;
+    int64_t mtime_ns; /* last change of the data */
+};
+
+/* The data and metadata of a node to copy. */
+struct migrate_node {
+    uint64_t data_bytes;
+    uint64_t creates; /* number of children ever created, which is the next sequence number */
+    uint64_t ttl_ms;
+    struct migrate_stamp stamp;
+    bool container;
+    bool ephemeral;      /* the node belongs to a session, and sessions cannot be copied */
+    bool has_attributes; /* has extended attributes, which ZooKeeper lacks */
+    /* The node has no ACL and is protected only by its mode. ZooKeeper has no modes, so the copy is open to
+     * everybody. */
+    bool has_mode;
+    bool linked;         /* has hard links */
+    bool special;        /* a type that ZooKeeper lacks, such as a symbolic link or FIFO */
+    struct buffer names; /* children's names, each as be16 length and bytes */
+    uint64_t more_names; /* cursor for OP_LIST, or 0 if `names` is complete */
+    struct buffer data;
+    bool null_data; /* the data is null rather than empty */
+    struct buffer
+        acl; /* in the format of common/node/acl.h; OP_READ leaves it empty if the node has no ACL */
+    bool acl_is_lost; /* the source lacks the node's ACL, so all access is denied */
+};
+
+/* The operations of a side. Each works on task->path and task->subject. */
+enum migrate_op {
+    /* Reads everything except data and ACL. Fails with ERR_NO_NODE if the node is missing. */
+    OP_LOOK,
+    OP_LIST, /* reads the next page of names; only if OP_LOOK has set `more_names` */
+    OP_READ, /* reads data and ACL */
+    /* Creates the node. Fails with ERR_EXISTS if it exists. Fails with ERR_FILE_TOO_BIG, ERR_INVALID or
+     * ERR_NAME_TOO_LONG if this side cannot store the node. */
+    OP_MAKE,
+    OP_SET_DATA,
+    OP_SET_ACL,
+    /* Sets versions and times. Fails with ERR_UNSUPPORTED if the side cannot do that yet. */
+    OP_STAMP,
+    OP_RAISE, /* raises the next sequence number from task->there.creates to task->node.creates */
+};
+
+/* A source or a target. */
+struct migrate_side {
+    const char *name;      /* for errors */
+    size_t path_bytes_max; /* longest path that this side accepts; 0 means no limit */
+    bool is_new;           /* the side is empty, without even a root */
+    bool has_stamps; /* if false, the side assigns versions and times itself and gets no OP_STAMP */
+    /* Returns true if the side can store the node. The pointer is NULL if the side can store every node. */
+    bool (*fits)(const char *path, const struct migrate_node *node);
+    /* Starts task->op. The operation ends with exactly one call of migrate_done, possibly before this function
+     * returns. */
+    void (*start)(struct migrate_task *task);
+    /* Makes the target durable after the last node is written. On failure, prints an error and returns false. The
+     * pointer is NULL if the side has nothing to save. */
+    bool (*save)(struct migrate_side *side);
+    /* Frees the side and discards unsaved nodes. Call this only while no operation is pending. */
+    void (*free)(struct migrate_side *side);
+};
+
+/* A node that is being copied. */
+struct migrate_task {
+    STAILQ_ENTRY(migrate_task) link;
+    struct migration *migration;
+    struct migrate_dir *dir; /* the parent directory; NULL for the top node and for OP_RAISE */
+    struct buffer from;      /* source path; `to` is the target path. Both are C strings */
+    struct buffer to;
+    struct migrate_node node;
+    struct migrate_node there; /* the node that exists at the target */
+    bool existed;
+    bool changed;
+    /* The connection was lost during OP_MAKE. So if the node exists, this task might have created it. */
+    bool uncertain;
+
+    /* The current operation. */
+    struct migrate_side *side;
+    enum migrate_op op;
+    const char *path; /* `from` or `to` */
+    struct migrate_node
+        *subject; /* `node` or `there`: the node that the operation fills or writes */
+    enum err err; /* the result */
+    void (*then)(struct migrate_task *task); /* the next step, which handles the result */
+    struct {
+        uint32_t version; /* version of the data that was read so far */
+        uint64_t upload;  /* id of the upload that collects long data, or 0 */
+        uint32_t upload_parts;
+        size_t uploaded_bytes;
+        size_t part_bytes; /* of the part in flight */
+        uint64_t sent_ms;
+    } transfer; /* for migrate_ensemble.c, which moves long data in several requests */
+};
+
+struct migrate_counts {
+    uint64_t nodes;   /* nodes created */
+    uint64_t changed; /* nodes that existed with other data, ACL, versions or times */
+    uint64_t same;
+    uint64_t bytes;   /* total data size of the nodes counted above */
+    uint64_t acls;    /* number of those nodes whose ACL is not open to everybody */
+    uint64_t removed; /* number of nodes that --follow has removed */
+};
+
+/* The kinds of nodes that cannot be copied exactly or need attention. Each has a row in migrate_summary.c. */
+enum migrate_loss {
+    LOST_EPHEMERALS,
+    LOST_SPECIAL,
+    LOST_NODES,  /* nodes that the target cannot store; each is reported on stderr */
+    LOST_SYSTEM, /* nodes below /zookeeper, and those that describe ClickHouse Keeper */
+    LOST_NUMBERS,
+    LOST_VERSIONS,
+    LOST_MODES,
+    LOST_ATTRIBUTES,
+    LOST_LINKS,
+    LOST_DEFAULTS,
+    LOST_LOGINS,
+    LOST_USERS,
+    LOST_ACLS,
+    LOST_TTLS,
+    LOST_KINDS,
+};
+
+struct migrate_lost {
+    uint64_t count;
+    size_t example_count;
+    struct buffer examples; /* the first paths, C strings */
+};
+
+/* The passes of the tree walk. An import of a whole tree copies ZooKeeper's quotas in two extra passes. PASS_QUOTAS
+ * runs first and creates the quotas without limits. The ensemble then counts each new node at once, and never has to
+ * recount a large tree. PASS_LIMITS sets the limits only at the end, because the source's tree might already exceed
+ * them. */
+enum migrate_pass {
+    PASS_TREE,
+    PASS_QUOTAS, /* /zookeeper */
+    PASS_LIMITS,
+};
+
+STAILQ_HEAD(migrate_tasks, migrate_task);
+SLIST_HEAD(migrate_dirs, migrate_dir);
+
+struct migration {
+    struct ctl *ctl;
+    struct migrate_side *source;
+    struct migrate_side *target;
+    struct migrate_place place; /* the location in ZooKeeper */
+    /* the source's newest zxid is known from --zxid or from the files, so no server is asked */
+    bool has_zxid;
+    uint64_t zxid;
+    const char *from; /* source path; `to` is the target path */
+    const char *to;
+    bool merge;
+    bool dry;
+    bool imports;
+    bool follows;
+    enum migrate_pass pass;
+    /* Used with --follow. True if quota limits must not be set yet, because another import will run. */
+    bool without_limits;
+    struct migrate_counts counts;
+    struct migrate_lost lost[LOST_KINDS];
+    /* size of the largest packet that exceeds ZooKeeper's default limit (LOST_DEFAULTS), or 0 */
+    uint64_t packet_bytes_max;
+    struct migrate_seen seen; /* nodes copied so far; empty without --follow */
+    struct buffer gone;       /* source paths that have disappeared, as consecutive C strings */
+    bool failed;
+    uint32_t unreachable_ms_max; /* how long ZooKeeper may be unreachable */
+    /* directories being copied; the deepest comes first, so that few lists of names are in memory */
+    struct migrate_dirs dirs;
+    struct migrate_tasks ready;   /* tasks whose operation has completed */
+    struct migrate_tasks waiting; /* tasks that wait until less data is in memory */
+    size_t in_flight;             /* number of unfinished tasks */
+    uint64_t buffered_bytes;      /* node data held in memory */
+    uint64_t progress_ms;
+};
+
+/* ---- migrate.c ---- */
+
+/* Copies the tree. Returns CTL_FAILED after an error or a signal, or if the target could not store some node. This
+ * function prints errors, but prints nothing for a signal. migration->counts is accurate even after a failure. */
+enum ctl_exit migrate_run(struct migration *migration);
+
+/* The source or target calls this when the task's operation ends. The task is only queued here; the walk runs its next
+ * step afterwards. */
+void migrate_done(struct migrate_task *task, enum err err);
+
+/* True after a failure or a signal: no new work starts. */
+static inline bool migrate_is_stopped(const struct migration *migration)
+{
+    return migration->failed || migration->ctl->interrupted;
+}
+
+/* Appends a name of at most UINT16_MAX bytes to node->names. Fails with ERR_MEMORY. */
+enum err migrate_add_name(struct migrate_node *node, const void *name, size_t len);
+
+/* Returns the name at offset *at of a list built by migrate_add_name, and advances *at. */
+const char *migrate_next_name(const struct buffer *names, size_t *at, size_t *out_len);
+
+/* Converts ZooKeeper's versions and times. */
+struct migrate_stamp migrate_stamp(int32_t version, int32_t aversion, int64_t ctime_ms,
+                                   int64_t mtime_ms);
+
+/* ---- migrate_follow.c ---- */
+
+/* Runs migrate_run and raises the ensemble's zxid above the source's zxid. If `follows` is set, keeps copying new
+ * changes. This ends when the last client has disconnected from the source, or when a signal arrives. Meanwhile other
+ * clients are allowed to write to the target. Such a write is overwritten only if the same node also changes at the
+ * source. */
+enum ctl_exit migrate_import(struct migration *migration);
+
+/* Records that a node is gone from the source. Its copy is removed after this import. */
+void migrate_note_gone(struct migration *migration, const char *path, size_t len);
+/* Calls migrate_note_gone for each child that exists at the target but not at the source. */
+void migrate_find_gone(const struct migrate_task *task);
+
+/* ---- the sides. A function that returns NULL has reported the error on stderr. ---- */
+
+/* Creates the side for a running ZooKeeper. It connects to migration->place once the loop runs. `auths` is a
+ * NULL-terminated array of SCHEME:PROOF strings. */
+struct migrate_side *migrate_zookeeper_new(struct migration *migration, const char *const *auths);
+
+/* An upper bound for the size of the ZooKeeper request that creates the node. */
+uint64_t migrate_packet_bytes(const char *path, const struct migrate_node *node);
+
+/* Loads a ZooKeeper server's files from these directories (see files_read), and sets migration->zxid to the newest zxid in
+ * them. */
+struct migrate_side *migrate_files_new(struct migration *migration, const char *dir,
+                                       const char *log_dir);
+
+/* Starts a snapshot in a new directory FOLDER/version-2. Writes nothing if migration->dry is set. */
+struct migrate_side *migrate_snapshot_new(struct migration *migration, const char *dir);
+
+/* The ensemble as source or target. It uses ctl->client. The caller makes a copy of this struct. The `free` callback is
+ * NULL. */
+extern const struct migrate_side migrate_ensemble;
+
+/* ---- migrate_summary.c ---- */
+
+/* Fails the whole migration, so that no new work starts. Only the first failure is printed on stderr. `path`, `side`
+ * (the name of the source or target) and `hint` may be NULL. */
+void migrate_fail(struct migration *migration, const char *path, const char *side, enum err err,
+                  const char *hint);
+void migrate_no_memory(struct migration *migration);
+
+/* Prints progress on stderr, at most once a second. */
+void migrate_progress(struct migration *migration);
+void migrate_note_loss(struct migration *migration, enum migrate_loss kind, const char *path);
+/* Notes each property of a copied node that the target could not store exactly. The summary lists these losses. */
+void migrate_note_losses(struct migration *migration, const char *path,
+                         const struct migrate_node *node);
+void migrate_lost_done(struct migration *migration);
+/* Prints the result on stdout. */
+void migrate_summary(const struct migration *migration);

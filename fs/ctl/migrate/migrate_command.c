@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl import and export: copy a tree from ZooKeeper into the ensemble, and back.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/version.h"
+#include "common/node/path.h"
+#include "fs/client/request.h"
+#include "fs/ctl/core/resolve.h"
+#include "fs/ctl/migrate/migrate.h"
+
+/* Ids of the options that have no short form. */
+#define OPTION_ZXID   1
+#define OPTION_FILES  2
+#define OPTION_LOGS   3
+#define OPTION_FOLLOW 4
+
+/* With --follow, the import tolerates an unreachable source for this long. A server with a large tree can restart in
+ * that time. */
+#define UNREACHABLE_MS 600000u
+
+static bool take_zxid(struct migration *migration)
+{
+    const char *text = migration->ctl->value[OPTION_ZXID];
+    char *end = NULL;
+
+    if (!migration->ctl->given[OPTION_ZXID]) {
+        return true;
+    }
+    migration->has_zxid = true;
+    migration->zxid = strtoull(text, &end, 0);
+    if (text[0] >= '0' && text[0] <= '9' && *end == '\0' && migration->zxid <= ZXID_ABOVE_MAX) {
+        return true;
+    }
+    (void)ctl_usage(migration->ctl, "'%s' is not a zxid, like 0x1200000042", text);
+    return false;
+}
+
+/* Parses `there` into migration->place, and `here` into `path`. `here` is the path in the ensemble. `there` is the
+ * location in ZooKeeper, in the form zk://HOST:PORT/PATH. With --files, `there` is just a path and defaults to
+ * `here`. */
+static enum ctl_exit take_places(struct migration *migration, const char *there, const char *here,
+                                 struct buffer *path)
+{
+    struct ctl *ctl = migration->ctl;
+    bool has_files = ctl->given[OPTION_FILES];
+
+    if (!has_files && there == NULL) {
+        return ctl_usage(ctl, "no ZooKeeper was given: name a server as zk://HOST:PORT/PATH, or "
+                              "its data directory with --files");
+    }
+    if (migration->follows && (has_files || migration->dry)) {
+        return ctl_usage(ctl,
+                         "--follow needs a running ZooKeeper and cannot be used with --dry-run");
+    }
+    if ((!has_files && !migrate_place_parse(ctl, there, &migration->place)) ||
+        !take_zxid(migration)) {
+        return CTL_USAGE;
+    }
+    if (here == NULL) {
+        here = has_files ? there : (const char *)migration->place.path.data;
+    }
+    enum err err = ctl_path(ctl, here != NULL ? here : "/", path);
+    if (err == ERR_OK && has_files) {
+        there = there != NULL ? there : (const char *)path->data;
+        err = path_check(there, strlen(there), NAME_BYTES_MAX);
+        if (err == ERR_OK) {
+            err = buffer_printf(&migration->place.path, "%s", there);
+        }
+    }
+    return ctl_end(ctl, here, err);
+}
+
+/* Opens the source and the target. The caller frees *out_zookeeper unless it is NULL. On failure, prints an error and
+ * returns false. */
+static bool open_sides(struct migration *migration, struct migrate_side **out_zookeeper)
+{
+    struct ctl *ctl = migration->ctl;
+    const char *dir = ctl->value[OPTION_FILES];
+
+    if (migration->imports && dir != NULL) {
+        /* Load the files before connecting. The event loop does not run while the files are loaded. With large files,
+         * an open connection would therefore miss its heartbeats and time out. */
+        *out_zookeeper = migrate_files_new(migration, dir, ctl->value[OPTION_LOGS]);
+        if (*out_zookeeper == NULL) {
+            return false;
+        }
+    }
+    /* Test the connection now with one request. If the request fails, ctl_end prints the reason for each server. */
+    if (!ctl_connect(ctl, /* session */ migration->imports && !migration->dry) ||
+        ctl_end(ctl, NULL, ctl_require_level(ctl, FEATURE_BASE)) != CTL_OK) {
+        return false;
+    }
+    ctl_catch_signals(ctl);
+    if (dir == NULL) {
+        *out_zookeeper = migrate_zookeeper_new(migration, ctl->list);
+    } else if (!migration->imports) {
+        *out_zookeeper = migrate_snapshot_new(migration, dir);
+    }
+    return *out_zookeeper != NULL;
+}
+
+/* Runs an import or export. `there` is the location in ZooKeeper, and `here` is the path in the ensemble. If only one
+ * of the two is given, the same path is used on both sides. */
+static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const char *here)
+{
+    struct migration migration = {
+        .ctl = ctl,
+        .merge = ctl->given['m'],
+        .dry = ctl->given['n'],
+        .imports = imports,
+        .follows = ctl->given[OPTION_FOLLOW],
+        .unreachable_ms_max = ctl->given[OPTION_FOLLOW] ? UNREACHABLE_MS : ctl->timeout_ms,
+        .ready = STAILQ_HEAD_INITIALIZER(migration.ready),
+        .waiting = STAILQ_HEAD_INITIALIZER(migration.waiting),
+    };
+    struct migrate_side ensemble = migrate_ensemble;
+    struct migrate_side *zookeeper = NULL;
+    struct buffer path = {0};
+    enum ctl_exit code = take_places(&migration, there, here, &path);
+
+    if (code == CTL_OK && open_sides(&migration, &zookeeper) &&
+        ctl_end(ctl, here, resolve_now(ctl, FOLLOW_ALL, /* changes */ imports, &path)) == CTL_OK) {
+        migration.source = imports ? zookeeper : &ensemble;
+        migration.target = imports ? &ensemble : zookeeper;
+        migration.from = (const char *)(imports ? migration.place.path.data : path.data);
+        migration.to = (const char *)(imports ? path.data : migration.place.path.data);
+        code = imports ? migrate_import(&migration) : migrate_run(&migration);
+        if (zookeeper->save != NULL && !migrate_is_stopped(&migration) &&
+            !zookeeper->save(zookeeper)) {
+            code = CTL_FAILED;
+        }
+        migrate_summary(&migration);
+    } else if (code == CTL_OK) {
+        code = CTL_FAILED;
+    }
+    if (zookeeper != NULL) {
+        zookeeper->free(zookeeper);
+    }
+    migrate_lost_done(&migration);
+    buffer_done(&path);
+    buffer_done(&migration.place.hosts);
+    buffer_done(&migration.place.path);
+    return code;
+}
+
+static enum ctl_exit run_import(struct ctl *ctl)
+{
+    return run(ctl, /* imports */ true, ctl->argc > 0 ? ctl->argv[0] : NULL,
+               ctl->argc > 1 ? ctl->argv[1] : NULL);
+}
+
+static enum ctl_exit run_export(struct ctl *ctl)
+{
+    const char *first = ctl->argc > 0 ? ctl->argv[0] : NULL;
+
+    if (ctl->argc < 2 && !ctl->given[OPTION_FILES]) {
+        return run(ctl, /* imports */ false, first, NULL);
+    }
+    return run(ctl, /* imports */ false, ctl->argc > 1 ? ctl->argv[1] : NULL, first);
+}
+
+#define COMMON_OPTIONS                                                                \
+    "  -a, --auth SCHEME:PROOF\n"                                                     \
+    "                         log in to ZooKeeper, as in digest:USER:PASSWORD; can\n" \
+    "                         be repeated. Reading all ACLs needs the permission a\n" \
+    "                         (admin) on every node, or the user super\n"             \
+    "  -m, --merge            allow a target that is not empty: existing nodes get\n" \
+    "                         the data and ACL of the source. Also resumes an\n"      \
+    "                         interrupted copy\n"                                     \
+    "  -n, --dry-run          read everything, change nothing\n"
+
+const struct command command_import = {
+    .name = "import",
+    .arguments = "zk://HOST:PORT[,...]/PATH [TARGET]",
+    .summary = "copy a tree from ZooKeeper",
+    .help = "Copy all nodes at and below PATH from a running ZooKeeper or from its data files\n"
+            "to TARGET (default: the same path), with their data, ACLs, versions, times and\n"
+            "sequence numbers. Ephemeral nodes are skipped and counted. Below /zookeeper only\n"
+            "quotas are copied. The nodes in /keeper that describe ClickHouse Keeper are\n"
+            "skipped too. Containers and times to live are recognized only with the\n"
+            "option --files. After the import, ZooKeeper clients see zxids above those of the\n"
+            "source. Needs root on the host of a replica.\n"
+            "\n" COMMON_OPTIONS
+            "      --follow           continue to copy changes and removals until the last\n"
+            "                         client has left the source\n"
+            "      --zxid ZXID        the source's newest zxid, if it does not report one\n"
+            "      --files DIR        read the files in DIR, the dataDir of a ZooKeeper\n"
+            "                         server or a backup of it. The server may be running,\n"
+            "                         and no --auth is needed. The arguments are then\n"
+            "                         [PATH [TARGET]]\n"
+            "      --logs DIR         the dataLogDir of that server, if it has one\n",
+    .options = {{'a', "auth", true},
+                {'m', "merge", false},
+                {'n', "dry-run", false},
+                {OPTION_FOLLOW, "follow", false},
+                {OPTION_ZXID, "zxid", true},
+                {OPTION_FILES, "files", true},
+                {OPTION_LOGS, "logs", true}},
+    .many = {'a'},
+    .arguments_max = 2,
+    .run = run_import,
+};
+
+const struct command command_export = {
+    .name = "export",
+    .arguments = "[PATH] zk://HOST:PORT[,...]/PATH",
+    .summary = "copy a tree to ZooKeeper",
+    .help = "Copy all nodes at and below PATH (default: the path of the target) to a running\n"
+            "ZooKeeper with data, ACLs, containers, times to live and sequence numbers. The\n"
+            "export skips and counts ephemeral nodes, symbolic links, fifos, sockets and\n"
+            "devices. It does not copy the modes, owners and attributes of files. A node\n"
+            "above 1 MiB cannot be exported to a running ZooKeeper; it is reported and left\n"
+            "out with everything below it.\n"
+            "\n" COMMON_OPTIONS
+            "      --files DIR        write a snapshot into the new directory DIR, which a\n"
+            "                         ZooKeeper server can use as its dataDir. The snapshot\n"
+            "                         keeps versions and times. The arguments are then\n"
+            "                         [PATH [TARGET]]\n",
+    .options = {{'a', "auth", true},
+                {'m', "merge", false},
+                {'n', "dry-run", false},
+                {OPTION_FILES, "files", true}},
+    .many = {'a'},
+    .arguments_max = 2,
+    .run = run_export,
+};
