@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Turns the frames of a replica into messages for its client. A long frame arrives in pieces, each in a frame of its own,
- * and short messages may come between them (docs/internals/consensus.md, "Reconnect storms").
+ * and short messages may come between them (docs/internals/replica.md, "Reconnect storms").
  */
 #pragma once
 

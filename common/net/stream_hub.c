@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Shares the time of an event loop among its streams: urgent ones first, then the admitted ones, and new ones only as
- * fast as the admitted ones are served (docs/internals/consensus.md, "Reconnect storms").
+ * fast as the admitted ones are served (docs/internals/replica.md, "Reconnect storms").
  *
  * An iteration has five phases: waiting input of admitted streams, waiting input of new streams, new output, the rest of long
  * outputs, and fresh input. Each phase ends after hub->iteration_ns, and leaves its remaining work to the next iteration. Urgent

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The hashes that a replica and a mirror must compute alike (docs/internals/consensus.md, "Mirrors"). They are part of
+ * The hashes that a replica and a mirror must compute alike (docs/internals/replica.md, "Mirrors"). They are part of
  * the protocol and of the mirror's file, so they never change.
  *
  * The digest of a directory is the sum of digest_of_child over its names. Equal digests mean equal subtrees. A zxid

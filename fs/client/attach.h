@@ -59,7 +59,7 @@ struct replica_facts {
     char *root;       /* directory to which the key is confined (owned), or NULL */
 };
 
-/* Invariants (docs/internals/consensus.md, "Leases"):
+/* Invariants (docs/internals/replica.md, "Leases"):
  *   1. The lease is measured from the time when we sent a message, not when its answer arrived. That message is the
  *      OpenSession at first, and later the newest ping that a quorum has confirmed.
  *   2. Once lease_until_ms has passed, only an attach may extend it.

@@ -3,7 +3,7 @@
  * Ends calls that have no answer yet, because their deadline has passed or the caller has canceled them.
  *
  * A write that was already sent might still be applied, so the client cannot simply forget it. Instead the client stops
- * resending the write and sends a CancelOp. The CancelOp has its own sequence number (docs/internals/consensus.md,
+ * resending the write and sends a CancelOp. The CancelOp has its own sequence number (docs/internals/replica.md,
  * "Exactly once"). The answer to the cancel decides the outcome. That answer is either ERR_CANCELED (the write has no
  * effect and never will) or the write's result. Once the cancel is sent, an answer to the write itself is ignored,
  * because the cancel might still undo a lock or a create.

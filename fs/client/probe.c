@@ -3,7 +3,7 @@
  * Looks for another replica while the client's own has a problem.
  *
  * A probe is a second connection, which asks another server whether it knows a leader. The client probes while its own
- * replica knows no leader or does not answer (docs/internals/consensus.md, "Without a leader"). If the other server
+ * replica knows no leader or does not answer (docs/internals/replica.md, "Without a leader"). If the other server
  * knows a leader or has a newer state, the client switches to the probe's link. Otherwise the client stays with its
  * replica.
  *

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Moves the sessions of a replica to other replicas before a planned stop (docs/internals/consensus.md, "Planned stops"). Event
+ * Moves the sessions of a replica to other replicas before a planned stop (docs/internals/replica.md, "Planned stops"). Event
  * loop thread only.
  */
 #pragma once

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Records which hosts are connected to which replica, and when each was last seen (docs/internals/consensus.md, "The
+ * Records which hosts are connected to which replica, and when each was last seen (docs/internals/replica.md, "The
  * list of hosts"). Each replica counts its own connections, and sends the changes to the others. The records are only
  * displayed (hosts.h). Event loop thread only.
  */

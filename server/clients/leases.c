@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Session leases. Each replica sends the leader a "touch", which lists the sessions that were active on that replica.
- * The leader confirms the touch, and closes the sessions that are silent on all replicas (docs/internals/consensus.md,
+ * The leader confirms the touch, and closes the sessions that are silent on all replicas (docs/internals/replica.md,
  * "Leases").
  *
  * A new leader confirms touches before its first entry is committed, because that entry may wait behind a long backlog.

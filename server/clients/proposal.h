@@ -2,7 +2,7 @@
  *
  * The commands of this replica's clients that are not applied yet. After a change of leader or a lost connection, they
  * are all offered to the leader again. That is safe because the tree applies each command only once
- * (docs/internals/consensus.md, "Exactly once"). Event loop thread only.
+ * (docs/internals/replica.md, "Exactly once"). Event loop thread only.
  */
 #pragma once
 

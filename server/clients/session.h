@@ -2,7 +2,7 @@
  *
  * The session state that a replica keeps in memory, in addition to the sessions' rows in the tree. It records which
  * local connection is attached to each session and which sessions were recently active. On the leader it also records
- * when each session expires (docs/internals/consensus.md, "Sessions"). Event loop thread only.
+ * when each session expires (docs/internals/replica.md, "Sessions"). Event loop thread only.
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Shares the log fairly among clients (docs/internals/consensus.md, "Fair shares"). A client's commands wait here, in
+ * Shares the log fairly among clients (docs/internals/replica.md, "Fair shares"). A client's commands wait here, in
  * their order, until it is their turn to become proposals. Event loop thread only.
  */
 #pragma once

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Brings the store back after a full disk (docs/internals/consensus.md, "After a full disk") or damage
+ * Brings the store back after a full disk (docs/internals/replica.md, "After a full disk") or damage
  * (docs/internals/consensus.md, "Corruption"). Loop thread only.
  */
 #pragma once

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps the tree from filling the disks (docs/internals/consensus.md, "Disk space"). Decides how much clients may still
+ * Keeps the tree from filling the disks (docs/internals/replica.md, "Disk space"). Decides how much clients may still
  * write, when their writes must wait, how much log is kept, and when the store reclaims its garbage. Loop thread only.
  */
 #pragma once

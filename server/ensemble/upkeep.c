@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Compacts the log, and reacts to a full disk (docs/internals/consensus.md, "Disk space").
+ * Compacts the log, and reacts to a full disk (docs/internals/replica.md, "Disk space").
  *
  * Invariant: compaction removes a log entry only after the store has made the entry's results durable. All other
  * entries must be applied again after a crash.

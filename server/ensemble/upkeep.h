@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Disk upkeep: compacts the log, and hands leadership over if the disk is full (docs/internals/consensus.md, "Disk
+ * Disk upkeep: compacts the log, and hands leadership over if the disk is full (docs/internals/replica.md, "Disk
  * space").
  */
 #pragma once

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handles a full disk (docs/internals/consensus.md, "Disk space"): the reserve is an empty, preallocated file that is
+ * Handles a full disk (docs/internals/replica.md, "Disk space"): the reserve is an empty, preallocated file that is
  * removed when a write finds no space. With the freed space, the log can still record commands that make room: the
  * removal of nodes and the closing of sessions. The log reports low space to the replica, which then refuses commands
  * that need more space.

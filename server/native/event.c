@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Sends an event for each change of the tree. A client gets the event if it holds a cache promise on the changed node
- * or its directory (docs/internals/consensus.md, "Promises"). The events of an entry are sent before its answer. This
+ * or its directory (docs/internals/replica.md, "Promises"). The events of an entry are sent before its answer. This
  * file also handles clients that release promises, or reclaim them after moving to another replica. Promises are
  * granted in answer.c.
  */

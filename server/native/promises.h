@@ -3,7 +3,7 @@
  * The table of cache promises (callbacks). A promise records that a connection has cached a node, and must therefore be
  * sent every change of that node. A promise on a directory covers its names, including names that do not exist. A
  * client gives up a promise with a Forget message. A promise can be granted again while a Forget is in flight. Grants
- * are numbered, so that the Forget cannot cancel the new grant (docs/internals/consensus.md, "Promises"). Event loop
+ * are numbered, so that the Forget cannot cancel the new grant (docs/internals/replica.md, "Promises"). Event loop
  * thread only.
  */
 #pragma once

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The directories that mirrors hold, with their digests (docs/internals/consensus.md, "Mirrors"). This table is in
+ * The directories that mirrors hold, with their digests (docs/internals/replica.md, "Mirrors"). This table is in
  * memory only. It finds the subtree promises that a change concerns, and reads no row of an ancestor for that. It also
  * limits the work that mirrors cause in one iteration. Event loop thread only.
  */

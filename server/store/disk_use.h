@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What the store measures about the disk of the data directory, and how the replica asks for space back
- * (docs/internals/consensus.md, "Disk space"). Sizes are in bytes.
+ * (docs/internals/replica.md, "Disk space"). Sizes are in bytes.
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Stores the rows of the tree (docs/internals/consensus.md, "The store"). Applying a log entry writes rows to the
+ * Stores the rows of the tree (docs/internals/replica.md, "The store"). Applying a log entry writes rows to the
  * overlay, a map in memory. Behind the overlay is RocksDB, with one column family and its WAL off. A read searches the
  * overlay, the frozen overlays, the row cache and RocksDB, in this order.
  *

@@ -2,7 +2,7 @@
  *
  * Applies one committed entry, producing rows, a result and a list of changes.
  *
- * The order of checks (docs/internals/consensus.md, "Exactly once"): the session exists, the epoch is current, the
+ * The order of checks (docs/internals/replica.md, "Exactly once"): the session exists, the epoch is current, the
  * command was not applied before, its conditions hold, then the operation itself.
  *
  * Invariants:

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The wall clocks of replicas jump by days and hours while clients write. Files get the date on which a majority of the
-# replicas agrees. Nothing else depends on the wall clocks (docs/internals/consensus.md, "Dates and clocks").
+# replicas agrees. Nothing else depends on the wall clocks (docs/internals/replica.md, "Dates and clocks").
 
 load ../lib/cluster
 load ../lib/load

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Full disks. Each data folder is on its own small ext4 image, which is filled to the last block while clients write, and
-# then emptied again. No replica may exit or need a restart (docs/internals/consensus.md, "Disk space").
+# then emptied again. No replica may exit or need a restart (docs/internals/replica.md, "Disk space").
 
 load ../lib/cluster
 load ../lib/load

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Replicas and clients that are frozen for a while (SIGSTOP). Clients that can still send pings keep their sessions, and
-# a frozen process hinders no other (docs/internals/consensus.md, "Sessions").
+# a frozen process hinders no other (docs/internals/replica.md, "Sessions").
 #
 # bats file_tags=large
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Many hosts at once (docs/internals/consensus.md, "Reconnect storms"). The tests assert counts; tests/bench/herd.sh has the times.
+# Many hosts at once (docs/internals/replica.md, "Reconnect storms"). The tests assert counts; tests/bench/herd.sh has the times.
 # The crowd is larger than the 1,024 sockets that libuv polls at once.
 #
 # bats file_tags=large

@@ -1,7 +1,7 @@
 # shellcheck shell=bats disable=SC2034
 # SPDX-License-Identifier: Apache-2.0
 #
-# Programs use a name while the kernel renames its dentry (docs/decisions.md, "Renamed lookups"). Only a kernel before
+# Programs use a name while the kernel renames its dentry (docs/internals/mount.md, "Renamed lookups"). Only a kernel before
 # Linux 6.14 can mix up the names.
 
 load ../lib/mounts

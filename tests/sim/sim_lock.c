@@ -5,7 +5,7 @@
  *
  * Checks (a violation calls sim_failed):
  *   1. No two clients consider themselves holders of conflicting locks. A client considers itself a holder until its
- *      lease ends by its own clock (docs/internals/consensus.md, "Leases").
+ *      lease ends by its own clock (docs/internals/replica.md, "Leases").
  *   2. A lock was granted by the same log entry as in the model. A client that is told to wait also waits in the model.
  */
 #include <inttypes.h>

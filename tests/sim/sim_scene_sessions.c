@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Scenes with ZooKeeper sessions (docs/internals/consensus.md, "One-way links"). The checks of sim_scene.c and of
+ * Scenes with ZooKeeper sessions (docs/internals/replica.md, "One-way links"). The checks of sim_scene.c and of
  * sim_zk_client.c apply.
  */
 #include "server/base/state.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Scenes on disks of 4 MiB (docs/internals/consensus.md, "Snapshots", "Disk space" and "After a full disk"). Beside the
+ * Scenes on disks of 4 MiB (docs/internals/consensus.md, "Snapshots"; docs/internals/replica.md, "Disk space" and "After a full disk"). Beside the
  * checks of sim_scene.c and sim_space.c, no write may be refused unless the script allows it.
  */
 #include <inttypes.h>

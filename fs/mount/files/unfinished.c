@@ -17,7 +17,7 @@
 
 /* Readers wait this long after a new file is written. Programs create related files in quick succession, such as a
  * certificate and its key. On a local disk a reader hardly ever sees the first file without the second, and this delay
- * imitates that. No host can tell that the wait is needless (docs/decisions.md, "Readers wait for a new file"). */
+ * imitates that. No host can tell that the wait is needless (docs/internals/mount.md, "Readers wait for a new file"). */
 #define RELATED_FILES_NS INT64_C(30000000)
 
 static void finished(void *arg, enum err err, const Wire__Answer *answer)

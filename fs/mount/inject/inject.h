@@ -117,7 +117,7 @@ bool inject_will_move(const struct mount *mount, const struct inode *dir);
 bool inject_is_pending(const struct mount *mount, uint64_t parent, const char *name);
 
 /* Call for each LOOKUP when it arrives. Returns true if thread `tid` may have asked for the node's previous name instead
- * (docs/decisions.md, "Renamed lookups"). */
+ * (docs/internals/mount.md, "Renamed lookups"). */
 bool inject_note_lookup(struct mount *mount, uint64_t parent, const char *name, pid_t tid);
 
 /* True if a worker is about to open the file for writing, or has it open. */

@@ -4,7 +4,7 @@
  *
  * libfuse 3.14 predates some kernel features that we need. So this module reads the requests itself, and intercepts the
  * replies (intercept.h). It adds flags to the INIT reply, reads request flags that libfuse drops, and writes
- * notifications of its own (docs/decisions.md, "Own FUSE transport").
+ * notifications of its own (docs/internals/mount.md, "Own FUSE transport").
  *
  * The kernel sends INIT only once per connection. But the libfuse of each new mount process needs an INIT too. So the
  * handover memory keeps a copy with the negotiated flags, and a process that inherits the connection feeds that copy to
@@ -166,7 +166,7 @@ static bool is_old_worker(const struct device *device, pid_t pid)
 }
 
 /* True for a LOOKUP whose name does not have the stated length. The kernel has renamed the dentry while its request was
- * queued (docs/decisions.md, "Renamed lookups"). After an error it looks up the name that the program has asked for. */
+ * queued (docs/internals/mount.md, "Renamed lookups"). After an error it looks up the name that the program has asked for. */
 static bool is_renamed_lookup(const struct fuse_in_header *header, size_t len)
 {
     size_t body_len = len - sizeof *header;

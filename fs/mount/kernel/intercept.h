@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Shows the mount the messages that libfuse writes to the FUSE device (docs/decisions.md, "Own FUSE transport"). The
+ * Shows the mount the messages that libfuse writes to the FUSE device (docs/internals/mount.md, "Own FUSE transport"). The
  * program defines writev(2), so the dynamic linker binds the calls of libfuse to this module. Calls for any other
  * descriptor go on to the C library. A process can intercept one descriptor.
  */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Lends quiet names to the kernel for a second, so that it need not look them up
- * (docs/decisions.md, "The name cache"). While the cache is off, no function here has an effect.
+ * (docs/internals/mount.md, "The name cache"). While the cache is off, no function here has an effect.
  *
  * Recalling a name needs the lock of its directory, for which no reply may wait. But the kernel checks a directory's mode
  * before it uses a name in it, and that mode can be invalidated without a lock. So each directory has a "gate":

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Caches the mapping from names to inos, so that a lookup needs no request to a replica. The kernel caches no names
- * (docs/decisions.md, "The kernel caches no names"), so it asks for each component of each path, unless
+ * (docs/internals/mount.md, "The name cache"), so it asks for each component of each path, unless
  * name_cache.h lends it one.
  *
  * The replica's promise to report changes of a directory covers all its names, including names that do not exist. Code

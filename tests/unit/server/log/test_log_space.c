@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of server/log on a disk that is full or nearly full: the reserve, repeated calls, the start, and the reports
- * to the replica (docs/internals/consensus.md, "Disk space").
+ * to the replica (docs/internals/replica.md, "Disk space").
  */
 #include "tests/lib/log_fixture.h"
 
