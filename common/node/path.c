@@ -2,7 +2,7 @@
  *
  * Names and paths of the tree.
  *
- * Invariant: path_next and path_split take only paths that path_check has accepted, and CHECK what they rely on.
+ * Invariant: path_next takes only paths that path_check has accepted, and CHECKs what it relies on.
  */
 #include "common/node/path.h"
 
@@ -78,19 +78,6 @@ int path_next(const char *path, size_t len, size_t *offset, const char **out_nam
     *out_name_len = end - begin;
     *offset = end;
     return 1;
-}
-
-void path_split(const char *path, size_t len, size_t *out_parent_len, const char **out_name,
-                size_t *out_name_len)
-{
-    const char *slash = memrchr(path, '/', len);
-
-    CHECK(slash != NULL && len > 1);
-    size_t slash_at = (size_t)(slash - path);
-    CHECK_OP(slash_at + 1, <, len);
-    *out_parent_len = slash_at != 0 ? slash_at : 1;
-    *out_name = slash + 1;
-    *out_name_len = len - slash_at - 1;
 }
 
 bool path_is_within(const void *path, size_t len, const void *top, size_t top_len)

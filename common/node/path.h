@@ -22,10 +22,5 @@ enum err path_check(const char *path, size_t len, size_t name_max);
 int path_next(const char *path, size_t len, size_t *offset, const char **out_name,
               size_t *out_name_len);
 
-/* Splits a validated path other than "/" into its parent and its last name. The parent is returned as a prefix length:
- * 2 for "/a/b", and 1 for "/a". */
-void path_split(const char *path, size_t len, size_t *out_parent_len, const char **out_name,
-                size_t *out_name_len);
-
 /* True if `path` is `top` or lies below it. The root may be given as "/" or as empty. */
 bool path_is_within(const void *path, size_t len, const void *top, size_t top_len);

@@ -254,22 +254,8 @@ static const char *names_of(const char *path)
     return text;
 }
 
-static const char *parent_and_name(const char *path)
-{
-    const char *name = NULL;
-    size_t name_len = 0;
-    size_t parent_len = 0;
-
-    path_split(path, strlen(path), &parent_len, &name, &name_len);
-    assert_ptr_equal(name + name_len, path + strlen(path));
-    return formatted("%.*s %s", (int)parent_len, path, name);
-}
-
-TEST(a_path_splits_into_its_names_or_into_parent_and_name)
+TEST(a_path_splits_into_its_names)
 {
     assert_string_equal(names_of("/a/bc/def"), "[a][bc][def]");
     assert_string_equal(names_of("/"), "");
-    assert_string_equal(parent_and_name("/a"), "/ a");
-    assert_string_equal(parent_and_name("/a/b"), "/a b");
-    assert_string_equal(parent_and_name("/long/er/path"), "/long/er path");
 }
