@@ -17,7 +17,6 @@
 #include <errno.h>
 #include <netdb.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,6 +24,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/host/thread.h"
 
 struct lookup {
     LIST_ENTRY(lookup) link;
@@ -155,24 +155,6 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* Starts the lookup thread with all signals blocked. The thread then cannot receive a signal that the program waits
- * for. */
-static bool start_thread(struct lookup *lookup)
-{
-    pthread_t thread;
-    sigset_t all;
-    sigset_t before;
-
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    bool is_started = pthread_create(&thread, NULL, run, lookup) == 0;
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (is_started) {
-        (void)pthread_detach(thread);
-    }
-    return is_started;
-}
-
 /* ---- the loop thread ---- */
 
 static bool is_about(const struct lookup_record *record, const char *host, uint16_t port)
@@ -254,7 +236,8 @@ int lookup_join(struct lookup_list *lookups, const char *host, uint16_t port,
         return status;
     }
     (void)pthread_mutex_lock(&lookup->mutex);
-    lookup->is_running = lookup->is_running || start_thread(lookup);
+    lookup->is_running =
+        lookup->is_running || thread_start(run, lookup, /* out_thread */ NULL) == 0;
     if (!lookup->is_running && lookup->record.count == 0) {
         status = UV_EAI_MEMORY;
     } else if (waiter != NULL) {

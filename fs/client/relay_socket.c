@@ -7,14 +7,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+#include "common/host/thread.h"
 
 #define COPY_BYTES 16384u
 /* The client keeps connecting to a frozen mount, and each attempt leaves a waiting thread behind. */
@@ -57,22 +57,14 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* Starts a thread that receives no signals. Returns false on failure; the caller then still owns `copier`. */
+/* Starts the thread. Returns false on failure; the caller then still owns `copier`. */
 static bool start(struct copier *copier)
 {
-    pthread_t thread;
-    sigset_t all;
-    sigset_t before;
-
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    bool has_started = pthread_create(&thread, NULL, run, copier) == 0;
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (has_started) {
-        thread_count++;
-        (void)pthread_detach(thread);
+    if (thread_start(run, copier, /* out_thread */ NULL) != 0) {
+        return false;
     }
-    return has_started;
+    thread_count++;
+    return true;
 }
 
 int relay_socket_open(const char *path)

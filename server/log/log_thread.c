@@ -28,6 +28,7 @@
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/logging.h"
+#include "common/host/thread.h"
 #include "server/log/log_internal.h"
 
 #define RETRY_MS       200  /* interval between attempts while the disk is full */
@@ -458,7 +459,7 @@ enum err log_thread_start(struct log *log, void (*wake)(void *arg), void *arg,
         .done = STAILQ_HEAD_INITIALIZER(thread->done),
         .dropped = STAILQ_HEAD_INITIALIZER(thread->dropped),
     };
-    if (pthread_create(&thread->thread, /* attributes */ NULL, run, thread) != 0) {
+    if (thread_start(run, thread, &thread->thread) != 0) {
         thread_free(thread);
         return ERR_MEMORY;
     }

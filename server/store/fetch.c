@@ -16,6 +16,7 @@
 
 #include "common/base/check.h"
 #include "common/base/limits.h"
+#include "common/host/thread.h"
 
 #define THREADS   4u /* concurrent disk reads */
 #define KEY_BYTES 512u
@@ -130,7 +131,7 @@ void fetch_free(struct fetch *fetch)
 static bool has_threads(struct fetch *fetch)
 {
     while (fetch->thread_count < THREADS &&
-           pthread_create(&fetch->threads[fetch->thread_count], NULL, run, fetch) == 0) {
+           thread_start(run, fetch, &fetch->threads[fetch->thread_count]) == 0) {
         fetch->thread_count++;
     }
     return fetch->thread_count > 0;

@@ -13,13 +13,13 @@
 
 #include <inttypes.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/logging.h"
+#include "common/host/thread.h"
 
 #define FREE_PART 4u /* a round of step 2 uses this part of the free space */
 
@@ -113,9 +113,6 @@ void reclaim_free(struct reclaim *reclaim)
 
 void reclaim_begin(struct reclaim *reclaim, const struct reclaim_request *request)
 {
-    sigset_t all;
-    sigset_t before;
-
     if (atomic_load(&reclaim->is_running)) {
         return;
     }
@@ -123,11 +120,7 @@ void reclaim_begin(struct reclaim *reclaim, const struct reclaim_request *reques
     reclaim->request = *request;
     reclaim->written_before = database_bytes(reclaim->database, DATABASE_WRITTEN);
     atomic_store(&reclaim->is_running, true);
-    /* The thread inherits the mask, so only the main thread receives signals. */
-    (void)sigfillset(&all);
-    CHECK_OP(pthread_sigmask(SIG_SETMASK, &all, &before), ==, 0);
-    reclaim->has_thread = pthread_create(&reclaim->thread, NULL, run, reclaim) == 0;
-    CHECK_OP(pthread_sigmask(SIG_SETMASK, &before, NULL), ==, 0);
+    reclaim->has_thread = thread_start(run, reclaim, &reclaim->thread) == 0;
     if (!reclaim->has_thread) {
         log_warn("store", "reclaim_failed", "error=\"cannot start a thread\" action=retry");
         atomic_store(&reclaim->is_running, false);

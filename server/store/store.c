@@ -618,7 +618,7 @@ enum err store_open(const struct store_options *options, struct store **out, str
         store->give_up = options->give_up;
         store->wake = options->wake;
         store->wake_arg = options->wake_arg;
-        /* Block all signals while the threads are created. They inherit the mask, so only the main thread receives
+        /* Block all signals while RocksDB creates its threads. They inherit the mask, so only the main thread receives
          * signals. */
         (void)sigfillset(&all);
         CHECK_OP(pthread_sigmask(SIG_SETMASK, &all, &before), ==, 0);

@@ -32,6 +32,7 @@
 #include "common/base/check.h"
 #include "common/base/limits.h"
 #include "common/base/logging.h"
+#include "common/host/thread.h"
 
 /* Interval for measuring the disk while nothing is written. The shorter one applies on a nearly full disk, where writes
  * may be waiting for space. */
@@ -299,7 +300,7 @@ enum err store_thread_open(const struct store_options *options, struct database 
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .changed = PTHREAD_COND_INITIALIZER,
     };
-    if (pthread_create(&thread->thread, NULL, run, thread) != 0) {
+    if (thread_start(run, thread, &thread->thread) != 0) {
         thread_free(thread);
         return ERR_MEMORY;
     }

@@ -17,6 +17,7 @@
 #include "common/base/clock.h"
 #include "common/base/disk.h"
 #include "common/base/limits.h"
+#include "common/host/thread.h"
 #include "server/store/database_internal.h"
 
 #define STEP_BYTES (256u * KIB) /* bytes per read */
@@ -88,7 +89,7 @@ struct store_warm *store_warm_begin(const char *dir)
     memcpy(warm->dir, dir, strlen(dir) + 1);
     warm->left = pages > 0 ? (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE) / 2 : 0;
     CHECK_OP(sem_init(&warm->stop, /* between processes */ 0, 0), ==, 0);
-    if (pthread_create(&warm->thread, NULL, run, warm) != 0) {
+    if (thread_start(run, warm, &warm->thread) != 0) {
         (void)sem_destroy(&warm->stop);
         free(warm);
         return NULL;

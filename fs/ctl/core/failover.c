@@ -16,6 +16,7 @@
 
 #include "common/base/disk.h"
 #include "common/host/ini.h"
+#include "common/host/thread.h"
 #include "fs/ctl/core/ctl.h"
 
 #define CONFIGURATION "/etc/quorumfs/quorumd.conf"
@@ -96,7 +97,7 @@ static void read_status(const char *mountpoint, char out[static TEXT_BYTES])
     }
     reader->socket = ends[1];
     (void)snprintf(reader->path, sizeof reader->path, "%s/.quorumfs/status", mountpoint);
-    if (pthread_create(&thread, NULL, send_status, reader) != 0) {
+    if (thread_start(send_status, reader, &thread) != 0) {
         (void)close(ends[1]);
         free(reader);
     } else if (poll(&(struct pollfd){.fd = ends[0], .events = POLLIN}, 1, MOUNT_MS) == 1) {

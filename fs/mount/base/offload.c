@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "common/host/thread.h"
 #include "fs/mount/base/timer.h"
 
 /* The worker thread is checked every CHECK_NS. Its job is abandoned if ASLEEP_CHECKS_MAX checks in a row find the
@@ -81,17 +82,15 @@ static void *work(void *arg)
 static struct worker *worker_new(void)
 {
     struct worker *new = calloc(1, sizeof *new);
-    pthread_t thread;
     if (new == NULL) {
         return NULL;
     }
     new->process = getpid();
     (void)pthread_cond_init(&new->changed, NULL);
-    if (pthread_create(&thread, NULL, work, new) != 0) {
+    if (thread_start(work, new, /* out_thread */ NULL) != 0) {
         worker_free(new);
         return NULL;
     }
-    (void)pthread_detach(thread);
     return new;
 }
 

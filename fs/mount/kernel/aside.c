@@ -9,6 +9,7 @@
 #include <sys/mount.h>
 
 #include "common/host/mounted.h"
+#include "common/host/thread.h"
 #include "fs/mount/kernel/mountpoint.h"
 
 #define HIDDEN_MAX 4096u /* bind mounts */
@@ -47,7 +48,7 @@ void aside_run(const char *mountpoint, void (*run)(void))
 {
     struct aside aside = {.minor = mountpoint_minor(mountpoint), .run = run};
     pthread_t thread;
-    if (pthread_create(&thread, NULL, run_aside, &aside) == 0) {
+    if (thread_start(run_aside, &aside, &thread) == 0) {
         (void)pthread_join(thread, NULL);
     } else {
         run();

@@ -32,6 +32,7 @@
 #include "common/base/limits.h"
 #include "common/base/logging.h"
 #include "common/base/table.h"
+#include "common/host/thread.h"
 #include "fs/mount/base/timer.h"
 
 /* Maximum number of queued names. */
@@ -256,7 +257,7 @@ static void queue_open(struct queue *queue, struct inval *inval)
     queue->inval = inval;
     CHECK(pthread_mutex_init(&queue->mutex, NULL) == 0);
     CHECK(pthread_cond_init(&queue->arrived, NULL) == 0);
-    CHECK(pthread_create(&queue->thread, NULL, queue_run, queue) == 0);
+    CHECK(thread_start(queue_run, queue, &queue->thread) == 0);
 }
 
 static void queue_close(struct queue *queue)

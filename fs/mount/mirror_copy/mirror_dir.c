@@ -21,6 +21,7 @@
 
 #include "common/base/check.h"
 #include "common/base/disk.h"
+#include "common/host/thread.h"
 #include "common/node/path.h"
 
 #define FILE_NAME "tree"
@@ -277,7 +278,7 @@ void mirror_dir_write(struct mirror_dir *dir, const struct mirror_dir_change *ch
     CHECK(!dir->is_writing);
     dir->change = *change;
     dir->is_writing = true;
-    int reason = pthread_create(&dir->thread, NULL, run_write, dir);
+    int reason = thread_start(run_write, dir, &dir->thread);
     dir->has_thread = reason == 0;
     if (!dir->has_thread) {
         dir->write_errno = reason;
