@@ -7,8 +7,11 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -48,11 +51,61 @@ int disk_write_and_close(int fd, const void *bytes, size_t len)
     return close(fd);
 }
 
-int disk_sync(const char *path)
+static int sync_at(int dir_fd, const char *path)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd = openat(dir_fd, path, O_RDONLY | O_CLOEXEC);
 
     return fd < 0 ? -1 : disk_close(fd, fsync(fd));
+}
+
+/* Returns -1, and preserves errno. */
+static int give_up(int dir_fd, const char *next)
+{
+    int error = errno;
+
+    (void)unlinkat(dir_fd, next, 0);
+    errno = error;
+    return -1;
+}
+
+int disk_replace(const char *path, const void *bytes, size_t len)
+{
+    char next[PATH_MAX];
+
+    if (snprintf(next, sizeof next, "%s.new", path) >= (int)sizeof next) {
+        errno = ENAMETOOLONG;
+        return -1;
+    }
+    if (disk_prepare(AT_FDCWD, next, bytes, len) != 0) {
+        return -1;
+    }
+    return disk_switch(AT_FDCWD, next, path);
+}
+
+int disk_prepare(int dir_fd, const char *next, const void *bytes, size_t len)
+{
+    (void)unlinkat(dir_fd, next, 0);
+    int fd = openat(dir_fd, next, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return -1;
+    }
+    return disk_write_and_close(fd, bytes, len) == 0 ? 0 : give_up(dir_fd, next);
+}
+
+int disk_switch(int dir_fd, const char *next, const char *path)
+{
+    char copy[PATH_MAX]; /* The kernel renames no longer path. */
+
+    if (renameat(dir_fd, next, dir_fd, path) != 0) {
+        return give_up(dir_fd, next);
+    }
+    (void)snprintf(copy, sizeof copy, "%s", path);
+    return sync_at(dir_fd, dirname(copy));
+}
+
+int disk_sync(const char *path)
+{
+    return sync_at(AT_FDCWD, path);
 }
 
 int disk_sync_parent(const char *dir)

@@ -17,6 +17,21 @@ int disk_write_all(int fd, const void *bytes, size_t len) __attribute__((warn_un
 /* Writes all bytes and syncs the file. Closes `fd` in any case. */
 int disk_write_and_close(int fd, const void *bytes, size_t len) __attribute__((warn_unused_result));
 
+/* Replaces the file `path` atomically and durably, by way of `path`.new. The new file has the mode 600. After a failure,
+ * `path` has its old content, unless only the sync of its directory has failed. */
+int disk_replace(const char *path, const void *bytes, size_t len)
+    __attribute__((warn_unused_result));
+
+/* The two halves of disk_replace, for a caller that has a step between them, or needs another name than `path`.new. Paths
+ * are relative to `dir_fd`. Both remove `next` if they fail. */
+
+/* Creates and syncs the file `next`. Replaces a file or link that a crash has left there, and never follows it. */
+int disk_prepare(int dir_fd, const char *next, const void *bytes, size_t len)
+    __attribute__((warn_unused_result));
+
+/* Renames `next` to `path` within their directory, and syncs that. */
+int disk_switch(int dir_fd, const char *next, const char *path) __attribute__((warn_unused_result));
+
 /* Makes the content of a file, or the entries of a directory, durable. */
 int disk_sync(const char *path) __attribute__((warn_unused_result));
 

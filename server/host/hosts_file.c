@@ -45,7 +45,6 @@ void hosts_file_open(struct hosts_file *file, uv_loop_t *loop, struct replica *r
     *file = (struct hosts_file){.loop = loop,
                                 .replica = replica,
                                 .path = data_path(data, "hosts"),
-                                .new_path = data_path(data, "hosts.new"),
                                 .saved_ms = clock_monotonic_ms(),
                                 .pause_ms = PAUSE_MS,
                                 .work.data = file};
@@ -63,14 +62,8 @@ void hosts_file_open(struct hosts_file *file, uv_loop_t *loop, struct replica *r
 static void write_file(uv_work_t *work)
 {
     struct hosts_file *file = work->data;
-    int fd = open(file->new_path.text, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 
-    file->error = 0;
-    if (fd < 0 || disk_write_and_close(fd, file->bytes.data, file->bytes.len) != 0 ||
-        rename(file->new_path.text, file->path.text) != 0) {
-        file->error = errno;
-        (void)unlink(file->new_path.text);
-    }
+    file->error = disk_replace(file->path.text, file->bytes.data, file->bytes.len) == 0 ? 0 : errno;
 }
 
 static void on_written(uv_work_t *work, int status)

@@ -16,7 +16,6 @@ struct hosts_file {
     uv_loop_t *loop;
     struct replica *replica;
     struct data_path path;
-    struct data_path new_path;
     uint64_t saved_changes; /* host_records_changes at the last save */
     uint64_t saved_ms;
     uint64_t pause_ms;

@@ -213,21 +213,16 @@ enum err identity_save(const char *data, const struct replica_identity *identity
                        struct buffer *error)
 {
     const struct data_path path = data_path(data, "identity");
-    const struct data_path temporary = data_path(data, "identity.new");
     struct buffer text = {0};
     enum err err = print_identity(identity, &text);
 
     if (err != ERR_OK) {
         (void)buffer_printf(error, "cannot write %s: %s", path.text, err_text(err));
-    } else {
-        err = write_file(temporary.text, &text, error);
+    } else if (disk_replace(path.text, text.data, text.len) != 0) {
+        err = failed(error, "write", path.text, errno);
     }
     buffer_done(&text);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return rename(temporary.text, path.text) == 0 ? sync_dir(data, error)
-                                                  : failed(error, "replace", path.text, errno);
+    return err;
 }
 
 /* ---- divergence ---- */

@@ -5,7 +5,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -75,17 +74,12 @@ static enum ctl_exit save_key(const struct ctl *ctl, const char *file, const cha
     enum err err = key_file_write(name, secret, &text);
     int error = 0;
 
-    if (err != ERR_OK || buffer_printf(&next, "%s.XXXXXX", file) != ERR_OK) {
+    /* The directory is the user's, who may have a file named FILE.new. */
+    if (err != ERR_OK || buffer_printf(&next, "%s.quorumctl-%d", file, getpid()) != ERR_OK) {
         error = ENOMEM;
     } else {
-        int fd = mkostemp((char *)next.data, O_CLOEXEC);
-        if (fd < 0 || disk_write_and_close(fd, text.data, text.len) != 0 ||
-            rename((const char *)next.data, file) != 0) {
-            error = errno;
-        }
-        if (error != 0 && fd >= 0) {
-            (void)unlink((const char *)next.data);
-        } else if (error == 0 && disk_sync(dirname((char *)next.data)) != 0) {
+        if (disk_prepare(AT_FDCWD, (const char *)next.data, text.data, text.len) != 0 ||
+            disk_switch(AT_FDCWD, (const char *)next.data, file) != 0) {
             error = errno;
         }
         explicit_bzero(text.data, text.len);

@@ -5,7 +5,6 @@
 #include "fs/ctl/core/failover.h"
 
 #include <fcntl.h>
-#include <libgen.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -149,13 +148,8 @@ static void read_from_file(struct ctl *ctl, struct buffer *out)
 static void write_file(uv_work_t *work)
 {
     struct roster_file *file = work->data;
-    const char *path = (const char *)file->path.data;
-    char next[PATH_MAX];
 
-    (void)snprintf(next, sizeof next, "%s.new", path);
-    int fd = open(next, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (fd < 0 || disk_write_and_close(fd, file->text.data, file->text.len) != 0 ||
-        rename(next, path) != 0 || disk_sync(dirname(next)) != 0) {
+    if (disk_replace((const char *)file->path.data, file->text.data, file->text.len) != 0) {
         buffer_clear(&file->text); /* The next roster then counts as a change. */
     }
 }

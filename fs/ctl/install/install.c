@@ -256,14 +256,19 @@ static bool plan_and_replace(struct work *work)
         return is_done;
     }
     if (!workdir_path(install->workdir, PENDING, file) || !manifest_save(plan, file)) {
-        return fail_in_workdir(install);
+        (void)fail_in_workdir(install);
+        if (!install->is_open) {
+            (void)unlinkat(install->workdir->fd, PENDING,
+                           0); /* It exists if only its sync has failed. */
+        }
+        return false;
     }
     manifest_done(&install->pending);
     install->pending = *plan;
     install->is_open = true;
     *plan = (struct manifest){0};
     work->manifest = &install->pending;
-    return fsync(install->workdir->fd) == 0 ? carry_out(work) : fail_in_workdir(install);
+    return carry_out(work);
 }
 
 /* ---- transactions ---- */

@@ -186,13 +186,8 @@ static bool encode(const struct manifest *manifest, struct buffer *out)
 
 bool manifest_save(const struct manifest *manifest, const char *file)
 {
-    char temporary[PATH_MAX];
     struct buffer bytes = {0};
-    int fd = files_format(temporary, "%s.new", file) && encode(manifest, &bytes)
-                 ? open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)
-                 : -1;
-    bool is_done = fd >= 0 && disk_write_and_close(fd, bytes.data, bytes.len) == 0 &&
-                   rename(temporary, file) == 0;
+    bool is_done = encode(manifest, &bytes) && disk_replace(file, bytes.data, bytes.len) == 0;
 
     buffer_done(&bytes);
     return is_done;

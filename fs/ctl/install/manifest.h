@@ -56,7 +56,7 @@ bool manifest_owns(const struct manifest *manifest, const char *path);
 /* True if the next installation can take one entry for the other. */
 bool manifest_has_same_result(const struct manifest_entry *a, const struct manifest_entry *b);
 
-/* Replaces the file atomically. The caller must sync its directory. */
+/* Replaces the file atomically and durably. */
 bool manifest_save(const struct manifest *manifest, const char *file);
 
 /* Fills an empty manifest with the content of such a file. Fails with EBADMSG, also for a path that leaves the root. */

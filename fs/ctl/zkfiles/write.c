@@ -303,8 +303,7 @@ enum err files_write_end(struct files_writer *writer, uint64_t zxid, struct buff
     (void)snprintf(path, sizeof(path), "%s/snapshot.%" PRIx64, writer->version, zxid);
     (void)snprintf(part, sizeof(part), "%s.part", path);
     enum err err = write_file(writer, part);
-    if (err == ERR_OK && (rename(part, path) != 0 || disk_sync(writer->version) != 0 ||
-                          disk_sync(writer->dir) != 0)) {
+    if (err == ERR_OK && (disk_switch(AT_FDCWD, part, path) != 0 || disk_sync(writer->dir) != 0)) {
         err = err_from_errno(errno);
     }
     if (err != ERR_OK) {

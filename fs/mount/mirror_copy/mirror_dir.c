@@ -236,19 +236,16 @@ static int keep_former(const struct mirror_dir *dir)
 
 static int replace(const struct mirror_dir *dir)
 {
-    (void)unlinkat(dir->fd, NEW_NAME, 0); /* A crash might have left it. */
-    int fd = openat(dir->fd, NEW_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0) {
+    if (disk_prepare(dir->fd, NEW_NAME, dir->change.bytes.data, dir->change.bytes.len) != 0) {
         return -1;
     }
-    if (disk_write_and_close(fd, dir->change.bytes.data, dir->change.bytes.len) != 0 ||
-        keep_former(dir) != 0 || renameat(dir->fd, NEW_NAME, dir->fd, FILE_NAME) != 0) {
+    if (keep_former(dir) != 0) {
         int reason = errno;
         (void)unlinkat(dir->fd, NEW_NAME, 0);
         errno = reason;
         return -1;
     }
-    return fsync(dir->fd);
+    return disk_switch(dir->fd, NEW_NAME, FILE_NAME);
 }
 
 /* Opens the directory again if it was unusable, or if somebody has removed or moved it. */
