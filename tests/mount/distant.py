@@ -5,6 +5,8 @@
 # A client of the Unix socket CONTROL sends a line of shell that starts no further process. While that command runs, the
 # replica's answers are held back until the command, the mount and the replica all sleep. A distant host would wait
 # as often, and a busy machine hardly changes the number. The client gets the exit status and that number.
+#
+# It must know that no byte is under way, so it has one thread, and does not use proxy.py.
 import glob
 import select
 import socket

@@ -19,7 +19,7 @@ play()
     write_configs 1
     chmod 755 "$T"
     # shellcheck disable=SC2016 # to be expanded by the inner shell, which is process 1 and collects the orphans
-    T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../promises unshare --pid --fork --mount-proc --kill-child \
+    T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../promises:$BATS_TEST_DIRNAME/../lib unshare --pid --fork --mount-proc --kill-child \
         setsid sh -c '"$@"; exit' sh python3 -B "$BATS_TEST_DIRNAME/stop_jobs.py" "$1" 3>&- 8>&-
 }
 

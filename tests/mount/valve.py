@@ -6,12 +6,11 @@
     valve.bytes  three numbers of 64 bits: the bytes that have passed, the number at which they stop, and a number
                  whose change breaks the connection at its next bytes
 """
-import contextlib
 import os
-import socket
-import threading
 import time
+import weakref
 
+import proxy
 from mounts import T, mmap
 
 
@@ -21,31 +20,22 @@ def counters() -> memoryview:
     return memoryview(mmap.mmap(fd, 24)).cast('q')
 
 
-def copy(source: socket.socket, sink: socket.socket, count: memoryview | None) -> None:
-    breaks = count[2] if count is not None else 0
-    with contextlib.suppress(OSError):
-        while data := source.recv(65536):
-            if count is not None:
-                while 0 < count[1] <= count[0] and count[2] == breaks:
-                    time.sleep(0.005)  # poll
-                if count[2] != breaks:
-                    break
-                count[0] += len(data)
-            sink.sendall(data)
-    with contextlib.suppress(OSError):
-        sink.shutdown(socket.SHUT_RDWR)
-
-
 def main() -> None:
     count = counters()
-    listener = socket.create_server(f'{T}/valve.sock', family=socket.AF_UNIX)
-    while True:
-        mount, replica = listener.accept()[0], socket.socket(socket.AF_UNIX)
-        if replica.connect_ex(f'{T}/valve.to') != 0:
-            mount.close()
-            continue
-        for arguments in (mount, replica, None), (replica, mount, count):
-            threading.Thread(target=copy, args=arguments, daemon=True).start()
+    breaks_at_start: weakref.WeakKeyDictionary[proxy.Connection, int] = weakref.WeakKeyDictionary()
+
+    def gate(connection: proxy.Connection, piece: proxy.Piece) -> None:
+        breaks = breaks_at_start.setdefault(connection, count[2])
+        if not piece.is_from_replica or not piece.data:
+            return
+        while 0 < count[1] <= count[0] and count[2] == breaks:
+            time.sleep(0.005)  # poll
+        if count[2] == breaks:
+            count[0] += len(piece.data)
+        else:
+            connection.break_off()
+
+    proxy.serve(proxy.listen(f'{T}/valve.sock'), f'{T}/valve.to', gate)
 
 
 if __name__ == '__main__':

@@ -22,7 +22,7 @@ play()
     MOUNTS+=(near far container user cut hasty mirrored crashing first second)
     # Mounts send signals, so the test has a pid namespace of its own. The inner shell collects its orphans.
     # shellcheck disable=SC2016,SC2086 # to be expanded by that shell; words are wanted
-    T=$T unshare --pid --fork --mount-proc --kill-child sh -c '"$@"; exit' sh \
+    T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../lib unshare --pid --fork --mount-proc --kill-child sh -c '"$@"; exit' sh \
         python3 -B "$BATS_TEST_DIRNAME/run.py" "$SEED" "$PROMISE_SECONDS" ${SUBJECTS:-} 3>&- 8>&- >"$T/result" ||
         { cat "$T/result"; false; }
     sed 's/^/# /' "$T/result" >&3
