@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/version.h"
@@ -181,7 +182,7 @@ static void client_free(struct client *client)
     CHECK(client->watches == NULL);
     servers_done(&client->servers);
     stream_hub_done(&client->hub);
-    buffer_done(&client->promises.forgets);
+    ARRAY_DONE(&client->promises.forgets);
     free((char *)(uintptr_t)client->options.program);
     free(client->replica.root);
     free(client);

@@ -6,6 +6,7 @@
 
 #include <sys/param.h>
 
+#include "common/base/array.h"
 #include "fs/client/attach.h"
 #include "fs/client/call.h"
 #include "fs/client/servers.h"
@@ -35,7 +36,7 @@ struct client_timers {
 };
 
 struct client_promises {
-    struct buffer forgets; /* array of Wire__Forget__One, not sent yet */
+    ARRAY(Wire__Forget__One) forgets; /* not sent yet */
     uint64_t last_batch;
     struct reclaim {
         struct client_promise *promises; /* owned; NULL if no reclaim is running */

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/version.h"
 #include "fs/client/client_internal.h"
 
@@ -20,20 +21,19 @@
 
 void client_forget(struct client *client, uint64_t ino, uint64_t grant)
 {
-    struct buffer *forgets = &client->promises.forgets;
     const Wire__Forget__One *one = WIRE(Forget__One, forget__one, .ino = ino, .grant = grant);
 
     /* A dropped Forget is harmless: the replica keeps reporting changes of a node that is no longer cached. */
     if (client->phase == PHASE_OPENED && client->options.promises &&
-        forgets->len < FORGETS_MAX * sizeof *one) {
-        (void)buffer_append(forgets, one, sizeof *one);
+        client->promises.forgets.count < FORGETS_MAX) {
+        (void)ARRAY_APPEND(&client->promises.forgets, *one);
     }
 }
 
 static void send_forgets(struct client *client)
 {
-    Wire__Forget__One *forgets = (Wire__Forget__One *)(void *)client->promises.forgets.data;
-    size_t total = client->promises.forgets.len / sizeof *forgets;
+    Wire__Forget__One *forgets = client->promises.forgets.items;
+    size_t total = client->promises.forgets.count;
     Wire__Forget__One *nodes[NODES_PER_MESSAGE];
 
     for (size_t sent = 0; sent < total;) {
@@ -45,7 +45,7 @@ static void send_forgets(struct client *client)
         link_send(client->link, TO_REPLICA(FORGET, forget,
                                            WIRE(Forget, forget, .nodes = nodes, .n_nodes = count)));
     }
-    buffer_clear(&client->promises.forgets);
+    client->promises.forgets.count = 0;
 }
 
 /* ---- reclaims ---- */
@@ -160,6 +160,6 @@ void promises_note_unattached(struct client *client, uint64_t zxid)
 void promises_detached(struct client *client)
 {
     client->promises.outdated_zxid = 0;
-    buffer_clear(&client->promises.forgets);
+    client->promises.forgets.count = 0;
     reclaim_end(client, ERR_CLOSED);
 }

@@ -20,6 +20,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/array.h"
 #include "common/base/logging.h"
 #include "common/base/plant.h"
 #include "common/base/text.h"
@@ -50,8 +51,8 @@ struct touch_round {
     uint64_t replica; /* the sender; 0: free */
     uint64_t batch;
     uint64_t term;
-    uint64_t round;       /* the first round of heartbeats that began after the touch arrived */
-    struct buffer except; /* array of uint64_t: the sessions that are not confirmed */
+    uint64_t round;         /* the first round of heartbeats that began after the touch arrived */
+    ARRAY(uint64_t) except; /* the sessions that are not confirmed */
 };
 
 struct leases {
@@ -83,7 +84,7 @@ struct leases *leases_new(void)
 void leases_free(struct leases *leases)
 {
     for (size_t i = 0; leases != NULL && i < TOUCH_ROUNDS_MAX; i++) {
-        buffer_done(&leases->round[i].except);
+        ARRAY_DONE(&leases->round[i].except);
     }
     free(leases);
 }
@@ -203,11 +204,10 @@ void leases_take_touch(const struct replica *replica, uint64_t from, const Wire_
     round->round = raft.round + 1;
     round->replica = from;
     round->batch = touch->batch;
-    buffer_clear(&round->except);
+    round->except.count = 0;
     for (size_t i = 0; i < touch->n_sessions; i++) {
         if (!sessions_extend(replica->sessions, touch->sessions[i], replica->now_ms) &&
-            buffer_append(&round->except, &touch->sessions[i], sizeof touch->sessions[i]) !=
-                ERR_OK) {
+            ARRAY_APPEND(&round->except, touch->sessions[i]) != ERR_OK) {
             /* Out of memory: abandon the round. The sessions are confirmed with the next touch. */
             round->replica = 0;
             return;
@@ -237,8 +237,7 @@ void leases_take_touched(struct replica *replica, const Wire__Touched *touched)
 static void confirm(struct replica *replica, const struct touch_round *round)
 {
     Wire__Touched touched = *WIRE(Touched, touched, .batch = round->batch,
-                                  .n_except = round->except.len / sizeof(uint64_t),
-                                  .except = (uint64_t *)(void *)round->except.data);
+                                  .n_except = round->except.count, .except = round->except.items);
     if (round->replica == replica->identity.id) {
         leases_take_touched(replica, &touched);
     } else if (touched.n_except == 0 || tree_feature_level(replica->tree) >= FEATURE_ZOOKEEPER) {
@@ -267,7 +266,7 @@ void leases_confirm(struct replica *replica)
             }
             confirm(replica, round);
         }
-        buffer_done(&round->except);
+        ARRAY_DONE(&round->except);
     }
 }
 

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/array.h"
 #include "common/base/check.h"
 #include "server/log/log_internal.h"
 
@@ -27,19 +28,13 @@ struct log_segment *log_tail(struct log *log)
 
 enum err log_segments_reserve(struct log *log)
 {
-    size_t capacity = log->segment_capacity == 0 ? 16 : log->segment_capacity * 2;
-
     if (log->segment_count < log->segment_capacity) {
         return ERR_OK;
     }
     CHECK(pthread_mutex_lock(&log->lock) == 0);
-    struct log_segment *segments = realloc(log->segments, capacity * sizeof(*segments));
-    if (segments != NULL) {
-        log->segments = segments;
-        log->segment_capacity = capacity;
-    }
+    enum err err = ARRAY_GROW(log->segments, log->segment_capacity, log->segment_count + 1);
     CHECK(pthread_mutex_unlock(&log->lock) == 0);
-    return segments != NULL ? ERR_OK : ERR_MEMORY;
+    return err;
 }
 
 void log_segments_add(struct log *log, const struct log_header *header)

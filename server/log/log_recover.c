@@ -21,6 +21,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/array.h"
 #include "common/base/plant.h"
 #include "server/log/log_internal.h"
 
@@ -430,7 +431,7 @@ struct listed {
 };
 
 struct listing {
-    struct buffer segments; /* an array of struct listed */
+    ARRAY(struct listed) segments;
     bool no_memory;
 };
 
@@ -440,7 +441,7 @@ static void note_segment(void *arg, const char *name)
     struct listed segment = {0};
 
     if (log_segment_parse_name(name, &segment.first_index) &&
-        buffer_append(&listing->segments, &segment, sizeof(segment)) != ERR_OK) {
+        ARRAY_APPEND(&listing->segments, segment) != ERR_OK) {
         listing->no_memory = true;
     }
 }
@@ -523,12 +524,12 @@ enum err log_recover(struct log *log, const struct log_options *options, struct 
                                 .salvage = options->salvage};
     struct listing listing = {0};
     enum err err = log_disk_list(&log->disk, note_segment, &listing);
-    size_t count = listing.segments.len / sizeof(struct listed);
+    size_t count = listing.segments.count;
 
     if (err == ERR_OK && listing.no_memory) {
         err = ERR_MEMORY;
     } else if (err == ERR_OK && count > 0) {
-        err = recover_segments(&recovery, (void *)listing.segments.data, count);
+        err = recover_segments(&recovery, listing.segments.items, count);
     } else if (err == ERR_OK) {
         do {
             err = log_segment_create(log);
@@ -537,7 +538,7 @@ enum err log_recover(struct log *log, const struct log_options *options, struct 
     state->torn_bytes = recovery.torn_bytes;
     state->is_salvaged = options->salvage != NULL;
     state->gave_up = recovery.gave_up;
-    buffer_done(&listing.segments);
+    ARRAY_DONE(&listing.segments);
     return err;
 }
 

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 #include <xxhash.h>
 
+#include "common/base/array.h"
 #include "common/base/check.h"
 #include "common/host/parse.h"
 #include "server/log/log_format.h"
@@ -267,19 +268,7 @@ bool log_entry_next(const uint8_t *bytes, const struct log_group *group, size_t 
 /* Makes room for one more mark. */
 static enum err reserve_mark(struct log_segment *segment)
 {
-    size_t capacity = segment->mark_capacity == 0 ? 16 : segment->mark_capacity * 2;
-    struct log_mark *marks = NULL;
-
-    if (segment->mark_count < segment->mark_capacity) {
-        return ERR_OK;
-    }
-    marks = realloc(segment->marks, capacity * sizeof(*marks));
-    if (marks == NULL) {
-        return ERR_MEMORY;
-    }
-    segment->marks = marks;
-    segment->mark_capacity = capacity;
-    return ERR_OK;
+    return ARRAY_GROW(segment->marks, segment->mark_capacity, segment->mark_count + 1);
 }
 
 static void mark(struct log_segment *segment, uint64_t index, uint64_t offset)

@@ -5,6 +5,7 @@
  * file also handles clients that release promises, or reclaim them after moving to another replica. Promises are
  * granted in answer.c.
  */
+#include "common/base/array.h"
 #include "common/base/check.h"
 #include "common/base/plant.h"
 #include "server/base/state.h"
@@ -156,21 +157,23 @@ static void send_to_watchers(struct event_target *target, const uint64_t *inos, 
 {
     struct replica *replica = target->replica;
     const struct data_change *part = target->in_place;
-    struct buffer promises = {0};
+    struct numbers promises = {0};
 
     subtrees_change(replica->subtrees, replica->tree, replica->promises, target->change, &promises);
-    if (promises.len > 0 && brings_data(target->change) &&
+    if (promises.count > 0 && brings_data(target->change) &&
         (part == NULL || part->to - part->from > SMALL_DATA_BYTES_MAX)) {
         recent_data_keep(replica->recent_data, replica->tree, &target->change->attr,
                          replica->now_ms);
     }
-    if (promises.len > 0) {
-        CHECK(buffer_append(&promises, inos, count * sizeof *inos) == ERR_OK);
-        inos = (const void *)promises.data;
-        count = promises.len / sizeof *inos;
+    if (promises.count > 0) {
+        for (size_t i = 0; i < count; i++) {
+            CHECK(ARRAY_APPEND(&promises, inos[i]) == ERR_OK);
+        }
+        inos = promises.items;
+        count = promises.count;
     }
     promises_each_recipient(replica->promises, inos, count, send_event, target);
-    buffer_done(&promises);
+    ARRAY_DONE(&promises);
     buffer_done(&target->data);
     buffer_done(&target->last_byte);
 }

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/array.h"
 #include "common/base/check.h"
 #include "common/base/table.h"
 #include "common/wire/digest.h"
@@ -87,9 +88,9 @@ static struct mirrored *enter(struct subtrees *subtrees, uint64_t ino, uint64_t 
     return dir;
 }
 
-static void append_number(struct buffer *list, uint64_t number)
+static void append_number(struct numbers *list, uint64_t number)
 {
-    CHECK(buffer_append(list, &number, sizeof number) == ERR_OK);
+    CHECK(ARRAY_APPEND(list, number) == ERR_OK);
 }
 
 static bool has_children(const struct node_attr *attr)
@@ -104,7 +105,7 @@ static bool has_children(const struct node_attr *attr)
 struct scan {
     struct subtrees *subtrees;
     uint64_t ino;
-    struct buffer *stack; /* inos of the directories that need a sum */
+    struct numbers *stack; /* inos of the directories that need a sum */
     struct subtree_sum sum;
     int64_t rows;
 };
@@ -137,10 +138,10 @@ static bool add_child(void *arg, const uint8_t *name, size_t name_len, uint64_t 
 
 /* Gives a directory its sum, or else pushes the subdirectories that need one first. */
 static enum err scan_dir(struct subtrees *subtrees, struct tree *tree, struct mirrored *dir,
-                         struct buffer *stack)
+                         struct numbers *stack)
 {
     struct scan scan = {.subtrees = subtrees, .ino = dir->ino, .stack = stack};
-    size_t stack_len = stack->len;
+    size_t stack_count = stack->count;
     struct node_attr attr;
     bool end = false;
     enum err err = tree_try_children(tree, &(struct tree_address){.ino = dir->ino}, &trusted, 0,
@@ -150,13 +151,13 @@ static enum err scan_dir(struct subtrees *subtrees, struct tree *tree, struct mi
         return err;
     }
     /* Only a scan that yields a result counts. Each iteration passes the ancestors again, and must get beyond them. */
-    if (stack->len == stack_len || !end) {
+    if (stack->count == stack_count || !end) {
         subtrees->rows_left -= scan.rows;
     }
     if (!end) {
         return ERR_TOO_BIG;
     }
-    if (stack->len == stack_len) {
+    if (stack->count == stack_count) {
         dir->sum = scan.sum;
         dir->has_sum = true;
         dir->was_summed = true;
@@ -166,7 +167,7 @@ static enum err scan_dir(struct subtrees *subtrees, struct tree *tree, struct mi
 
 enum err subtrees_compute(struct subtrees *subtrees, struct tree *tree, const struct node_attr *dir)
 {
-    struct buffer stack = {0};
+    struct numbers stack = {0};
     enum err err = ERR_OK;
 
     subtrees->is_used = true;
@@ -174,20 +175,19 @@ enum err subtrees_compute(struct subtrees *subtrees, struct tree *tree, const st
         return ERR_OK;
     }
     append_number(&stack, enter(subtrees, dir->ino, dir->parent)->ino);
-    while (stack.len > 0 && err == ERR_OK) {
-        struct mirrored *top =
-            find(subtrees, *(const uint64_t *)(void *)(stack.data + stack.len - sizeof(uint64_t)));
+    while (stack.count > 0 && err == ERR_OK) {
+        struct mirrored *top = find(subtrees, stack.items[stack.count - 1]);
         /* Only a first sum waits for another iteration. Otherwise a subtree that changes in each iteration would never get
          * one. */
         if (top->has_sum) {
-            stack.len -= sizeof(uint64_t);
+            stack.count--;
         } else if (top->was_summed || subtrees_may_read(subtrees, 0)) {
             err = scan_dir(subtrees, tree, top, &stack);
         } else {
             err = ERR_BUSY;
         }
     }
-    buffer_done(&stack);
+    ARRAY_DONE(&stack);
     return err;
 }
 
@@ -203,7 +203,7 @@ struct subtree_sum subtrees_sum(const struct subtrees *subtrees, uint64_t ino)
 struct route {
     struct subtrees *subtrees;
     const struct promises *promises;
-    struct buffer *concerned;
+    struct numbers *concerned;
 };
 
 static bool add_promise(const struct route *route, uint64_t promise)
@@ -267,7 +267,7 @@ bool subtrees_are_used(const struct subtrees *subtrees)
 }
 
 void subtrees_change(struct subtrees *subtrees, struct tree *tree, const struct promises *promises,
-                     const struct tree_change *change, struct buffer *concerned)
+                     const struct tree_change *change, struct numbers *concerned)
 {
     struct route route = {.subtrees = subtrees, .promises = promises, .concerned = concerned};
     bool is_removal = change->kind == CHANGE_REMOVED;

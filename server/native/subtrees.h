@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/array.h"
 #include "common/base/buffer.h"
 #include "server/native/promises.h"
 #include "server/tree/tree.h"
@@ -40,10 +41,12 @@ struct subtree_sum subtrees_sum(const struct subtrees *subtrees, uint64_t ino);
 /* True if subtrees_change has work to do. */
 bool subtrees_are_used(const struct subtrees *subtrees);
 
-/* Call for each change of the tree, in order. Appends the numbers (uint64_t) of the promises of mirrors that the change
+NAMED_ARRAY(numbers, uint64_t);
+
+/* Call for each change of the tree, in order. Appends the numbers of the promises of mirrors that the change
  * concerns to `concerned`. */
 void subtrees_change(struct subtrees *subtrees, struct tree *tree, const struct promises *promises,
-                     const struct tree_change *change, struct buffer *concerned);
+                     const struct tree_change *change, struct numbers *concerned);
 
 /* Asks for permission to read so many rows for a mirror. Returns false if that must wait for another iteration. */
 bool subtrees_may_read(struct subtrees *subtrees, uint32_t rows);

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "common/base/array.h"
 #include "common/base/disk.h"
 #include "common/base/logging.h"
 #include "server/store/database_internal.h"
@@ -39,6 +40,8 @@ struct blob_file {
     uint64_t bytes;
 };
 
+NAMED_ARRAY(blob_files, struct blob_file);
+
 static int add_blob_file(void *arg, int dir_fd, const char *name)
 {
     struct stat attr;
@@ -47,7 +50,7 @@ static int add_blob_file(void *arg, int dir_fd, const char *name)
         return 0;
     }
     const struct blob_file file = {strtoull(name, NULL, 10), (uint64_t)attr.st_size};
-    return buffer_append(arg, &file, sizeof(file)) == ERR_OK ? 0 : -1;
+    return ARRAY_APPEND((struct blob_files *)arg, file) == ERR_OK ? 0 : -1;
 }
 
 static int compare_numbers(const void *a, const void *b)
@@ -62,13 +65,13 @@ static int compare_numbers(const void *a, const void *b)
  * *out_fraction to their share of the number of files. */
 static uint64_t choose_files(const char *dir, uint64_t bytes_max, double *out_fraction)
 {
-    struct buffer list = {0};
+    struct blob_files list = {0};
     uint64_t bytes = 0;
     size_t taken = 0;
 
-    if (disk_for_each(dir, add_blob_file, &list) == 0 && list.len != 0) {
-        struct blob_file *files = (void *)list.data;
-        size_t count = list.len / sizeof(*files);
+    if (disk_for_each(dir, add_blob_file, &list) == 0 && list.count != 0) {
+        struct blob_file *files = list.items;
+        size_t count = list.count;
         qsort(files, count, sizeof(*files), compare_numbers);
         while (taken < count && (taken == 0 || bytes + files[taken].bytes <= bytes_max)) {
             bytes += files[taken++].bytes;
@@ -76,7 +79,7 @@ static uint64_t choose_files(const char *dir, uint64_t bytes_max, double *out_fr
         /* RocksDB rounds the number of files down. */
         *out_fraction = taken == count ? 1 : ((double)taken + 0.5) / (double)count;
     }
-    buffer_done(&list);
+    ARRAY_DONE(&list);
     return bytes;
 }
 

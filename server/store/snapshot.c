@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/array.h"
 #include "common/base/disk.h"
 #include "common/base/limits.h"
 #include "common/host/parse.h"
@@ -64,10 +65,12 @@ bool snapshot_name_is_good(const char *name, size_t len)
            memchr(name, '@', len) == NULL;
 }
 
+NAMED_ARRAY(file_list, struct snapshot_file);
+
 /* Appends a struct snapshot_file to the buffer at `arg`. The return value is an enum err. */
 static int add_file(void *arg, int dir_fd, const char *name)
 {
-    struct buffer *files = arg;
+    struct file_list *files = arg;
     struct stat attr = {0};
 
     if (fstatat(dir_fd, name, &attr, AT_SYMLINK_NOFOLLOW) != 0) {
@@ -77,24 +80,24 @@ static int add_file(void *arg, int dir_fd, const char *name)
         return ERR_CORRUPT;
     }
     struct snapshot_file file = {.bytes = (uint64_t)attr.st_size};
-    if (files->len / sizeof(file) == SNAPSHOT_FILES_MAX) {
+    if (files->count == SNAPSHOT_FILES_MAX) {
         return ERR_LIMIT;
     }
     (void)snprintf(file.name, sizeof(file.name), "%s", name);
-    return (int)buffer_append(files, &file, sizeof(file));
+    return (int)ARRAY_APPEND(files, file);
 }
 
 enum err snapshot_list(const char *dir, struct snapshot *out)
 {
-    struct buffer files = {0};
+    struct file_list files = {0};
     int result = disk_for_each(dir, add_file, &files);
     enum err err = result < 0 ? err_from_errno(errno) : (enum err)result;
 
     if (err != ERR_OK) {
-        buffer_done(&files);
+        ARRAY_DONE(&files);
     }
-    out->files = (void *)files.data;
-    out->file_count = files.len / sizeof(*out->files);
+    out->files = files.items;
+    out->file_count = files.count;
     return err;
 }
 

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/check.h"
 #include "common/base/limits.h"
 #include "common/wire/jute.h"
@@ -67,19 +68,19 @@ static void part_unref(size_t *memory, struct part *part)
 
 static size_t count_of(const struct zk_packed *packed)
 {
-    return packed->slots.len / sizeof(struct slot);
+    return packed->slots.count;
 }
 
 static struct slot *slot_at(const struct zk_packed *packed, size_t at)
 {
-    return (struct slot *)(void *)packed->slots.data + at;
+    return &packed->slots.items[at];
 }
 
 static enum err insert_slot(struct zk_packed *packed, size_t at, uint64_t first, struct part *part)
 {
     struct slot slot = {.first = first, .part = part};
     size_t following = count_of(packed) - at;
-    enum err err = part != NULL ? buffer_append(&packed->slots, &slot, sizeof(slot)) : ERR_MEMORY;
+    enum err err = part != NULL ? ARRAY_APPEND(&packed->slots, slot) : ERR_MEMORY;
 
     if (err != ERR_OK) {
         if (part != NULL) {
@@ -98,7 +99,7 @@ static void remove_slot(struct zk_packed *packed, size_t at)
 
     part_unref(packed->memory, slot_at(packed, at)->part);
     memmove(slot_at(packed, at), slot_at(packed, at) + 1, following * sizeof(struct slot));
-    packed->slots.len -= sizeof(struct slot);
+    packed->slots.count--;
 }
 
 /* The index of the slot that covers `cookie`. At least one slot must exist. */
@@ -305,7 +306,7 @@ void zk_packed_done(struct zk_packed *packed)
     for (size_t i = 0; i < count_of(packed); i++) {
         part_unref(packed->memory, slot_at(packed, i)->part);
     }
-    buffer_done(&packed->slots);
+    ARRAY_DONE(&packed->slots);
     buffer_done(&packed->wanted);
 }
 
@@ -313,7 +314,7 @@ void zk_packed_done(struct zk_packed *packed)
 
 static struct part *view_part(const struct zk_packed_view *view, size_t at)
 {
-    return ((struct part **)(void *)view->parts.data)[at];
+    return view->parts.items[at];
 }
 
 enum err zk_packed_view_open(const struct zk_packed *packed, struct zk_packed_view *out)
@@ -321,7 +322,7 @@ enum err zk_packed_view_open(const struct zk_packed *packed, struct zk_packed_vi
     *out = (struct zk_packed_view){.memory = packed->memory};
     for (size_t i = 0; i < count_of(packed); i++) {
         struct part *part = slot_at(packed, i)->part;
-        if (buffer_append(&out->parts, &part, sizeof(struct part *)) != ERR_OK) {
+        if (ARRAY_APPEND(&out->parts, part) != ERR_OK) {
             zk_packed_view_done(out);
             return ERR_MEMORY;
         }
@@ -336,18 +337,15 @@ const struct buffer *zk_packed_next(struct zk_packed_view *view)
         part_unref(view->memory, view_part(view, view->at - 1));
     }
     view->at++;
-    return (view->at - 1) * sizeof(struct part *) < view->parts.len
-               ? &view_part(view, view->at - 1)->names
-               : NULL;
+    return view->at - 1 < view->parts.count ? &view_part(view, view->at - 1)->names : NULL;
 }
 
 void zk_packed_view_done(struct zk_packed_view *view)
 {
     /* Start at the part that was returned last, because the view still holds a reference to it. */
-    for (size_t i = view->at != 0 ? view->at - 1 : 0; i * sizeof(struct part *) < view->parts.len;
-         i++) {
+    for (size_t i = view->at != 0 ? view->at - 1 : 0; i < view->parts.count; i++) {
         part_unref(view->memory, view_part(view, i));
     }
-    buffer_done(&view->parts);
+    ARRAY_DONE(&view->parts);
     *view = (struct zk_packed_view){.at = 0};
 }

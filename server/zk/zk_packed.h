@@ -5,11 +5,12 @@
  */
 #pragma once
 
+#include "common/base/array.h"
 #include "common/base/buffer.h"
 #include "common/base/err.h"
 
 struct zk_packed {
-    struct buffer slots;  /* array of struct slot (zk_packed.c) */
+    ARRAY(struct slot) slots;
     struct buffer wanted; /* scratch space for the name to remove */
     uint64_t highest;     /* highest cookie ever added */
     uint64_t count;
@@ -19,8 +20,8 @@ struct zk_packed {
 
 /* A snapshot of the names, in any order. */
 struct zk_packed_view {
-    struct buffer parts; /* array of struct part * */
-    size_t at;           /* index of the next part */
+    ARRAY(struct part *) parts;
+    size_t at; /* index of the next part */
     size_t *memory;
 };
 

@@ -10,6 +10,8 @@
 
 #include "server/zk/zk_words.h"
 
+#include "common/base/array.h"
+
 #define PAGE_STEPS    1000u        /* maximum number of connections or watches per iteration */
 #define PAGE_BYTES    (128u * KIB) /* approximate maximum of bytes sent per iteration */
 #define SESSIONS_PAGE 200u         /* sessions collected in one step */
@@ -34,7 +36,7 @@ struct expiry {
 
 struct dump {
     enum dump_phase phase;
-    struct buffer expiries; /* array of struct expiry */
+    ARRAY(struct expiry) expiries;
     struct buffer addresses;
     struct buffer path; /* scratch space for the path of a node */
     size_t at;          /* index of the next expiry */
@@ -151,12 +153,12 @@ static bool step_watches(struct zk_report *report)
 
 static size_t count_of(const struct dump *dump)
 {
-    return dump->expiries.len / sizeof(struct expiry);
+    return dump->expiries.count;
 }
 
 static struct expiry *expiry_at(const struct dump *dump, size_t at)
 {
-    return (struct expiry *)(void *)dump->expiries.data + at;
+    return &dump->expiries.items[at];
 }
 
 /* Rounds a time up to the end of its ZooKeeper tick. `dump` groups the sessions into sets, one set for each tick in
@@ -186,7 +188,7 @@ static bool collect_session(void *arg, const struct tree_session *session)
     if (report->dump.is_leading) {
         expiry.at_ms = known != NULL ? end_of_tick(known->deadline_ms) : 0;
     }
-    report->out.err = buffer_append(&report->dump.expiries, &expiry, sizeof expiry);
+    report->out.err = ARRAY_APPEND(&report->dump.expiries, expiry);
     return report->out.err == ERR_OK;
 }
 
@@ -215,7 +217,7 @@ static void collect_connection(struct zk_report *report, const struct zk_client 
                             .address = report->dump.addresses.len};
 
     zk_note(&report->out.err, buffer_append(&report->dump.addresses, address, strlen(address) + 1));
-    zk_note(&report->out.err, buffer_append(&report->dump.expiries, &expiry, sizeof expiry));
+    zk_note(&report->out.err, ARRAY_APPEND(&report->dump.expiries, expiry));
 }
 
 static int compare_expiries(const void *a, const void *b)
@@ -247,7 +249,7 @@ static void begin_sets(struct zk_report *report, const char *title)
     size_t sets = 0;
 
     if (count_of(dump) > 1) {
-        qsort(dump->expiries.data, count_of(dump), sizeof(struct expiry), compare_expiries);
+        qsort(dump->expiries.items, count_of(dump), sizeof(struct expiry), compare_expiries);
     }
     for (size_t i = 0; i < count_of(dump); i += set_size(dump, i)) {
         sets++;
@@ -341,7 +343,7 @@ static void next_phase(struct zk_report *report)
         ZK_PRINT(&report->out, "ephemeral nodes dump:\nSessions with Ephemerals (%zu):\n",
                  dump->owners);
     } else if (dump->phase == COLLECT_CONNECTIONS) {
-        buffer_clear(&dump->expiries);
+        dump->expiries.count = 0;
     } else {
         ZK_PRINT(&report->out, "Connections dump:\n");
         begin_sets(report, "Connections");
@@ -377,7 +379,7 @@ static void report_free(struct replica *replica, struct zk_report *report)
 {
     TAILQ_REMOVE(&replica->zk->reports, report, link);
     LIST_REMOVE(&report->cursor, link);
-    buffer_done(&report->dump.expiries);
+    ARRAY_DONE(&report->dump.expiries);
     buffer_done(&report->dump.addresses);
     buffer_done(&report->dump.path);
     free(report);

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/array.h"
 #include "common/base/limits.h"
 #include "common/node/path.h"
 #include "common/node/posix_acl.h"
@@ -35,15 +36,9 @@ enum err subtree_add(struct subtree *subtree, char *path, const Wire__Attr *attr
         free(path);
         return err;
     }
-    if (subtree->count == subtree->capacity) {
-        size_t capacity = 2 * subtree->capacity + 16;
-        struct subtree_node *nodes = reallocarray(subtree->nodes, capacity, sizeof *nodes);
-        if (nodes == NULL) {
-            free(path);
-            return ERR_MEMORY;
-        }
-        subtree->nodes = nodes;
-        subtree->capacity = capacity;
+    if (ARRAY_GROW(subtree->nodes, subtree->capacity, subtree->count + 1) != ERR_OK) {
+        free(path);
+        return ERR_MEMORY;
     }
     subtree->nodes[subtree->count++] =
         (struct subtree_node){.path = path, .parent = SUBTREE_NONE, .attr = node_copy_attr(attr)};
@@ -181,21 +176,23 @@ struct step {
     uint64_t cookie;
 };
 
+NAMED_ARRAY(steps, struct step);
+
 struct reader {
     struct subtree *subtree;
-    struct buffer steps; /* array of struct step: those of this round */
-    struct buffer next;  /* those of the next round */
-    size_t failed;       /* the node of the first error */
+    struct steps steps; /* those of this round */
+    struct steps next;  /* those of the next round */
+    size_t failed;      /* the node of the first error */
 };
 
 static const struct step *step_at(const struct reader *reader, size_t i)
 {
-    return (const struct step *)(const void *)reader->steps.data + i;
+    return &reader->steps.items[i];
 }
 
 static enum err add_step(struct reader *reader, struct step step)
 {
-    return buffer_append(&reader->next, &step, sizeof step);
+    return ARRAY_APPEND(&reader->next, step);
 }
 
 /* Marks a new node as unrecorded if that needs no request. Returns true if a replica must be asked. */
@@ -359,11 +356,11 @@ static enum err read_below(struct subtree *subtree)
     struct pipeline pipeline = {.ctl = subtree->ctl, .take = take_answer, .arg = &reader};
     enum err err = visit(&reader, 0);
 
-    while (err == ERR_OK && reader.next.len != 0) {
-        buffer_done(&reader.steps);
+    while (err == ERR_OK && reader.next.count != 0) {
+        ARRAY_DONE(&reader.steps);
         reader.steps = reader.next;
-        reader.next = (struct buffer){0};
-        for (size_t i = 0; i < reader.steps.len / sizeof(struct step); i++) {
+        reader.next = (struct steps){0};
+        for (size_t i = 0; i < reader.steps.count; i++) {
             send_step(&reader, &pipeline, i);
         }
         err = pipeline_wait(&pipeline);
@@ -371,8 +368,8 @@ static enum err read_below(struct subtree *subtree)
     if (reader.failed != SUBTREE_NONE) {
         (void)subtree_join(subtree->top, subtree->nodes[reader.failed].path, &subtree->path);
     }
-    buffer_done(&reader.steps);
-    buffer_done(&reader.next);
+    ARRAY_DONE(&reader.steps);
+    ARRAY_DONE(&reader.next);
     return err;
 }
 

@@ -17,6 +17,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/array.h"
 #include "common/base/plant.h"
 
 /* What is known about a host beyond its last report. */
@@ -114,7 +115,7 @@ uint64_t fleet_count_behind(const struct fleet *fleet)
 
 static struct memory *memory_at(const struct fleet *fleet, size_t index)
 {
-    return (struct memory *)(void *)fleet->memories.data + index;
+    return &fleet->memories.items[index];
 }
 
 /* Sets look->key. The rank stands for a hidden name. */
@@ -174,8 +175,8 @@ static enum err recall(struct look *look, const Wire__HostReport *report, struct
     if (index != SIZE_MAX && !look->is_before) {
         memory = *memory_at(fleet, index);
     }
-    index = fleet->memories.len / sizeof memory;
-    err = buffer_append(&fleet->memories, &memory, sizeof memory);
+    index = fleet->memories.count;
+    err = ARRAY_APPEND(&fleet->memories, memory);
     for (enum known_by by = best; err == ERR_OK && by <= BY_NAME; by++) {
         err = make_key(look, report, by);
         /* Of several namesakes, one that is present has the say. */
@@ -493,7 +494,7 @@ enum err fleet_survey(struct fleet *fleet, const struct rollout_table *table)
     omap_free(fleet->change.paths);
     fleet->change = (struct fleet_change){.zxid = 0};
     omap_free(fleet->memory_index);
-    buffer_clear(&fleet->memories);
+    fleet->memories.count = 0;
     fleet->memory_index = omap_new();
     if (fleet->memory_index == NULL) {
         return ERR_MEMORY;
@@ -508,7 +509,7 @@ enum err fleet_look(struct fleet *fleet, const struct rollout_table *table, uint
 
 void fleet_restart_clocks(struct fleet *fleet)
 {
-    for (size_t i = 0; i < fleet->memories.len / sizeof(struct memory); i++) {
+    for (size_t i = 0; i < fleet->memories.count; i++) {
         struct memory *memory = memory_at(fleet, i);
         memory->healthy_since_ms = 0;
         if (fleet->has_limit || !memory->is_slow) {
@@ -519,7 +520,7 @@ void fleet_restart_clocks(struct fleet *fleet)
 
 void fleet_forget_crashes(struct fleet *fleet)
 {
-    for (size_t i = 0; i < fleet->memories.len / sizeof(struct memory); i++) {
+    for (size_t i = 0; i < fleet->memories.count; i++) {
         memory_at(fleet, i)->has_crashed = false;
     }
 }
@@ -529,7 +530,7 @@ void fleet_done(struct fleet *fleet)
     free(fleet->hosts);
     omap_free(fleet->change.paths);
     omap_free(fleet->memory_index);
-    buffer_done(&fleet->memories);
+    ARRAY_DONE(&fleet->memories);
 }
 
 uint64_t fleet_count_known(const struct fleet *fleet)

@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "common/base/array.h"
 #include "common/base/omap.h"
 #include "fs/ctl/core/rollout_table.h"
 #include "fs/ctl/deploy/share.h"
@@ -95,7 +96,7 @@ struct fleet {
     const struct rollout_table *table;
 
     struct omap *memory_index; /* private to fleet.c */
-    struct buffer memories;
+    ARRAY(struct memory) memories;
 };
 
 /* ---- fleet.c ---- */

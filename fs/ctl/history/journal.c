@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
+
 /* The journal follows at most this number of renames within one log entry. A limit is needed because one log entry can
  * rename a node back and forth many times. */
 #define RENAMES_MAX 16u
@@ -51,7 +53,7 @@ static enum err follow_rename(struct journal *journal, const Wire__LoggedChange 
         0) {
         return ERR_MEMORY;
     }
-    if (buffer_append(&journal->scopes, &old, sizeof old) != ERR_OK) {
+    if (ARRAY_APPEND(&journal->scopes, old) != ERR_OK) {
         free(old);
         return ERR_MEMORY;
     }
@@ -191,13 +193,13 @@ enum err journal_read_since(struct journal *journal, uint64_t zxid, size_t *out_
 
 void journal_done(struct journal *journal)
 {
-    char **scopes = (void *)journal->scopes.data;
+    char **scopes = journal->scopes.items;
 
-    for (size_t i = 0; i < journal->scopes.len / sizeof *scopes; i++) {
+    for (size_t i = 0; i < journal->scopes.count; i++) {
         free(scopes[i]);
     }
     answers_done(&journal->pages);
-    buffer_done(&journal->scopes);
+    ARRAY_DONE(&journal->scopes);
     free(journal->changes);
     *journal = (struct journal){0};
 }

@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "common/base/array.h"
 #include "common/node/log_lines.h"
 #include "fs/ctl/core/ctl.h"
 
@@ -30,7 +31,7 @@ struct journal {
     /* number of renames that the journal has followed within the log entry of `rename` */
     unsigned renames;
     struct answers pages;
-    struct buffer scopes; /* the earlier values of `scope`, as an array of owned strings */
+    ARRAY(char *) scopes; /* the earlier values of `scope`; owned */
 };
 
 /* Reads until the journal has at least `count` changes or is complete. Call it again to read more changes. */

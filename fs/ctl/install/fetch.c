@@ -8,6 +8,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/base/array.h"
 #include "common/base/disk.h"
 #include "common/base/limits.h"
 #include "fs/ctl/install/blocking.h"
@@ -19,7 +20,7 @@ struct download {
     struct fetch *fetch;
     struct subtree *subtree;
     struct pipeline pipeline;
-    struct buffer missing; /* array of struct chunk */
+    ARRAY(struct chunk) missing;
     struct buffer
         queue; /* for each file to write: its name, a 0, the length in 64 bits, the data */
 };
@@ -72,8 +73,7 @@ static bool find_missing(void *arg)
              i++) {
             err = omap_put(fetch->needed, files_name(name), strlen(files_name(name)), "", 0);
             if (err == ERR_OK && access(name, F_OK) != 0) {
-                err = buffer_append(&download->missing, &(struct chunk){node, i},
-                                    sizeof(struct chunk));
+                err = ARRAY_APPEND(&download->missing, (struct chunk){node, i});
             }
         }
     }
@@ -154,8 +154,8 @@ enum err fetch_missing(struct fetch *fetch, struct subtree *subtree)
         return ERR_OK;
     }
     enum err err = blocking_call(subtree->ctl, find_missing, &download) ? ERR_OK : ERR_MEMORY;
-    const struct chunk *chunks = (const void *)download.missing.data;
-    for (size_t i = 0; err == ERR_OK && i < download.missing.len / sizeof *chunks; i++) {
+    const struct chunk *chunks = download.missing.items;
+    for (size_t i = 0; err == ERR_OK && i < download.missing.count; i++) {
         err = ask_for_chunk(&download, chunks[i]);
         if (download.queue.len >= QUEUE_BYTES && !flush(&download)) {
             break;
@@ -165,7 +165,7 @@ enum err fetch_missing(struct fetch *fetch, struct subtree *subtree)
         err = ERR_CANCELED;
     }
     (void)flush(&download);
-    buffer_done(&download.missing);
+    ARRAY_DONE(&download.missing);
     return err;
 }
 

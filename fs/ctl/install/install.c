@@ -20,6 +20,7 @@
 
 #include <xxhash.h>
 
+#include "common/base/array.h"
 #include "common/base/disk.h"
 #include "common/base/limits.h"
 #include "fs/ctl/install/changes.h"
@@ -45,7 +46,7 @@ struct work {
     int source;
     int returning;
     char rollback_dir[PATH_MAX];
-    struct buffer list;     /* array of struct replacement */
+    ARRAY(struct replacement) list;
     struct manifest strays; /* owns the paths in `list` that `manifest` lacks */
 };
 
@@ -92,7 +93,7 @@ static void work_close(struct work *work)
     (void)disk_close(work->place, 0);
     (void)disk_close(work->source, 0);
     (void)disk_close(work->returning, 0);
-    buffer_done(&work->list);
+    ARRAY_DONE(&work->list);
     manifest_done(&work->strays);
 }
 
@@ -104,8 +105,7 @@ static bool add_replacement(struct work *work, struct replacement replacement, b
     } else {
         replacement.labels = is_saved ? replacement.source : -1;
     }
-    return buffer_append(&work->list, &replacement, sizeof replacement) == ERR_OK ||
-           fail_in_workdir(work->install);
+    return ARRAY_APPEND(&work->list, replacement) == ERR_OK || fail_in_workdir(work->install);
 }
 
 static bool carry_out(struct work *work)
@@ -121,8 +121,7 @@ static bool carry_out(struct work *work)
         }
     }
     const struct replacement *failed =
-        replace_all(work->place, staging, (struct replacement *)(void *)work->list.data,
-                    work->list.len / sizeof *failed);
+        replace_all(work->place, staging, work->list.items, work->list.count);
     return failed == NULL || fail(work->install, manifest->root, failed->path);
 }
 
@@ -228,7 +227,7 @@ static bool is_idle(const struct work *work)
 {
     const struct manifest *plan = work->manifest;
     const struct manifest *installed = &work->install->installed;
-    bool is_same = work->list.len == 0 && plan->count == installed->count &&
+    bool is_same = work->list.count == 0 && plan->count == installed->count &&
                    plan->watched == installed->watched &&
                    plan->versions.serial == installed->versions.serial;
 
@@ -251,7 +250,7 @@ static bool plan_and_replace(struct work *work)
         is_done = prepare(work, &plan->entries[i]);
     }
     incoming_close(&install->incoming);
-    install->changes = work->list.len / sizeof(struct replacement);
+    install->changes = work->list.count;
     if (!is_done || (!install->is_open && is_idle(work))) {
         return is_done;
     }

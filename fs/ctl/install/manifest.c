@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/disk.h"
 
 #define MAGIC   "quorumfs manifest 2"
@@ -43,14 +44,8 @@ enum entry_field {
 struct manifest_entry *manifest_add(struct manifest *manifest, const char *path,
                                     enum ownership ownership)
 {
-    if (manifest->count == manifest->capacity) {
-        size_t capacity = 2 * manifest->capacity + 16;
-        struct manifest_entry *entries = reallocarray(manifest->entries, capacity, sizeof *entries);
-        if (entries == NULL) {
-            return NULL;
-        }
-        manifest->entries = entries;
-        manifest->capacity = capacity;
+    if (ARRAY_GROW(manifest->entries, manifest->capacity, manifest->count + 1) != ERR_OK) {
+        return NULL;
     }
     char *copy = strdup(path);
     if (copy == NULL) {

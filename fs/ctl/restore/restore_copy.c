@@ -15,6 +15,7 @@
 
 #include <string.h>
 
+#include "common/base/array.h"
 #include "common/base/clock.h"
 #include "common/base/limits.h"
 #include "common/base/omap.h"
@@ -46,11 +47,13 @@ struct wanted_inode {
     uint64_t what;
 };
 
+NAMED_ARRAY(wanted_inodes, struct wanted_inode);
+
 /* A transaction in flight. */
 struct transaction {
     struct work *work;
-    struct call *call;    /* NULL once the call has ended */
-    struct buffer wanted; /* array of struct wanted_inode */
+    struct call *call; /* NULL once the call has ended */
+    struct wanted_inodes wanted;
     size_t bytes;
     uint64_t sent_ms;
 };
@@ -62,8 +65,8 @@ struct work {
     enum err failed;      /* the first error of a transaction */
     struct buffer packed; /* the operations of the next transaction */
     size_t parts;
-    struct buffer wanted; /* array of struct wanted_inode */
-    struct buffer dirs;   /* array of struct dir */
+    struct wanted_inodes wanted;
+    ARRAY(struct dir) dirs;
     struct buffer names;
     struct omap *linked; /* maps a file's ino in the snapshot to be64(its ino in the ensemble) */
     struct buffer data;
@@ -77,7 +80,7 @@ struct work {
 
 static struct dir *dir_at(const struct work *work, size_t i)
 {
-    return (struct dir *)(void *)work->dirs.data + i;
+    return &work->dirs.items[i];
 }
 
 static enum err record_inode(struct work *work, const struct wanted_inode *node,
@@ -101,9 +104,9 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct transaction *transaction = arg;
     struct work *work = transaction->work;
-    const struct wanted_inode *wanted = (const void *)transaction->wanted.data;
+    const struct wanted_inode *wanted = transaction->wanted.items;
 
-    for (size_t i = 0; err == ERR_OK && i < transaction->wanted.len / sizeof *wanted; i++) {
+    for (size_t i = 0; err == ERR_OK && i < transaction->wanted.count; i++) {
         err = answer != NULL ? record_inode(work, &wanted[i], answer) : ERR_MALFORMED;
     }
     work->failed = work->failed == ERR_OK ? err : work->failed;
@@ -157,7 +160,7 @@ static enum err flush(struct work *work)
     if (err == ERR_OK) {
         const Wire__MultiOp *multi = (const Wire__MultiOp *)message;
         struct transaction *transaction = free_transaction(work);
-        const struct buffer wanted = transaction->wanted;
+        const struct wanted_inodes wanted = transaction->wanted;
         const struct call_options options = {
             .timeout_ms = ctl->timeout_ms, .done = on_answer, .arg = transaction};
         transaction->work = work;
@@ -174,7 +177,7 @@ static enum err flush(struct work *work)
     }
     wire_free(message);
     buffer_clear(&work->packed);
-    buffer_clear(&work->wanted);
+    work->wanted.count = 0;
     work->parts = 0;
     ctl_progress("restoring: %" PRIu64 " nodes, %" PRIu64 " MiB", work->copy->counts.nodes,
                  work->copy->counts.bytes / MIB);
@@ -342,7 +345,7 @@ static enum err want_inode(struct work *work, bool is_dir, uint64_t what)
 {
     const struct wanted_inode node = {.part = work->parts, .is_dir = is_dir, .what = what};
 
-    return buffer_append(&work->wanted, &node, sizeof node);
+    return ARRAY_APPEND(&work->wanted, node);
 }
 
 /* Queues a directory; its children are created later. */
@@ -350,10 +353,10 @@ static enum err add_dir(struct work *work, const struct node_attr *attr, const W
 {
     const struct dir dir = {
         .saved = attr->ino, .parent = at->ino, .name = work->names.len, .name_len = at->name.len};
-    enum err err = want_inode(work, /* is_dir */ true, work->dirs.len / sizeof dir);
+    enum err err = want_inode(work, /* is_dir */ true, work->dirs.count);
 
     if (err == ERR_OK) {
-        err = buffer_append(&work->dirs, &dir, sizeof dir);
+        err = ARRAY_APPEND(&work->dirs, dir);
     }
     return err == ERR_OK ? buffer_append(&work->names, at->name.data, at->name.len) : err;
 }
@@ -408,8 +411,8 @@ struct child {
 };
 
 struct page {
-    struct buffer children; /* array of struct child */
-    uint64_t cookie;        /* listing cookie of the last child */
+    ARRAY(struct child) children;
+    uint64_t cookie; /* listing cookie of the last child */
     struct buffer names;
     enum err err;
 };
@@ -422,11 +425,11 @@ static bool take_child(void *arg, const uint8_t *name, size_t name_len, uint64_t
     struct page *page = arg;
     const struct child child = {.attr = *attr, .name = page->names.len, .name_len = name_len};
 
-    if (page->children.len >= PAGE_MAX * sizeof child && !same) {
+    if (page->children.count >= PAGE_MAX && !same) {
         return false;
     }
     page->cookie = cookie;
-    page->err = buffer_append(&page->children, &child, sizeof child);
+    page->err = ARRAY_APPEND(&page->children, child);
     if (page->err == ERR_OK) {
         page->err = buffer_append(&page->names, name, name_len);
     }
@@ -450,22 +453,22 @@ static enum err make_children(struct work *work, const struct dir *dir)
     enum err err = ERR_OK;
 
     while (err == ERR_OK && !is_end) {
-        buffer_clear(&page.children);
+        page.children.count = 0;
         buffer_clear(&page.names);
         err = tree_children(work->copy->tree, &from, &everything, page.cookie, take_child, &page,
                             &attr, &is_end);
         if (err == ERR_OK) {
             err = page.err;
         }
-        for (size_t i = 0; err == ERR_OK && i < page.children.len / sizeof(struct child); i++) {
-            const struct child *child = (const struct child *)(void *)page.children.data + i;
+        for (size_t i = 0; err == ERR_OK && i < page.children.count; i++) {
+            const struct child *child = &page.children.items[i];
             const uint8_t *name = page.names.data + child->name;
             if (!is_zookeepers(dir, name, child->name_len)) {
                 err = make_node(work, &child->attr, AT_NAME(dir->made, name, child->name_len));
             }
         }
     }
-    buffer_done(&page.children);
+    ARRAY_DONE(&page.children);
     buffer_done(&page.names);
     return err;
 }
@@ -547,13 +550,13 @@ enum err restore_copy_run(struct restore_copy *copy, const struct node_attr *fro
         work.has_locks = has_locks(&work);
         err = make_node(&work, from, AT_NAME(to, name, strlen(name)));
     }
-    for (size_t i = 0; err == ERR_OK && i < work.dirs.len / sizeof(struct dir); i++) {
+    for (size_t i = 0; err == ERR_OK && i < work.dirs.count; i++) {
         err = fill_dir(&work, i);
     }
     if (err == ERR_OK) {
         err = drain(&work);
     }
-    for (size_t i = 0; err == ERR_OK && i < work.dirs.len / sizeof(struct dir); i++) {
+    for (size_t i = 0; err == ERR_OK && i < work.dirs.count; i++) {
         err = finish_dir(&work, i);
     }
     if (err == ERR_OK) {
@@ -562,11 +565,11 @@ enum err restore_copy_run(struct restore_copy *copy, const struct node_attr *fro
     /* The callbacks of pending transactions still use `work`. */
     (void)wait_for_transactions(&work, 0);
     for (size_t i = 0; i < TRANSACTIONS_MAX; i++) {
-        buffer_done(&work.transactions[i].wanted);
+        ARRAY_DONE(&work.transactions[i].wanted);
     }
     buffer_done(&work.packed);
-    buffer_done(&work.wanted);
-    buffer_done(&work.dirs);
+    ARRAY_DONE(&work.wanted);
+    ARRAY_DONE(&work.dirs);
     buffer_done(&work.names);
     buffer_done(&work.data);
     buffer_done(&work.acl);

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/array.h"
 #include "common/base/check.h"
 #include "common/base/limits.h"
 #include "common/base/omap.h"
@@ -38,7 +39,7 @@ struct block {
 struct saved {
     FILE *file;
     uint64_t bytes;
-    struct buffer blocks; /* array of struct block */
+    ARRAY(struct block) blocks;
     struct buffer keys;
     /* Read buffers for `get`, one for each kind of row. The first byte of a key is its kind and selects the buffer.
      * Rows of one kind tend to be read in order, so the next row is usually in that buffer already. */
@@ -68,12 +69,12 @@ static void write_bytes(struct saved *saved, const void *bytes, size_t len)
 static void put(void *context, const void *key, size_t key_len, const void *value, size_t value_len)
 {
     struct saved *saved = context;
-    const struct block *last = (const void *)(saved->blocks.data + saved->blocks.len);
     struct block block = {.at = saved->bytes, .key = saved->keys.len};
     uint8_t head[ROW_HEAD_BYTES];
 
-    if (saved->blocks.len == 0 || saved->bytes - last[-1].at >= BLOCK_BYTES) {
-        if (buffer_append(&saved->blocks, &block, sizeof block) != ERR_OK ||
+    if (saved->blocks.count == 0 ||
+        saved->bytes - saved->blocks.items[saved->blocks.count - 1].at >= BLOCK_BYTES) {
+        if (ARRAY_APPEND(&saved->blocks, block) != ERR_OK ||
             buffer_append_be32(&saved->keys, (uint32_t)key_len) != ERR_OK ||
             buffer_append(&saved->keys, key, key_len) != ERR_OK) {
             saved->err = ERR_MEMORY;
@@ -133,9 +134,9 @@ static uint64_t row_at(const struct saved *saved, struct window *window, uint64_
 /* Returns the offset of the last block whose first key is <= `key`. */
 static uint64_t find_block(const struct saved *saved, const uint8_t *key, size_t key_len)
 {
-    const struct block *blocks = (const void *)saved->blocks.data;
+    const struct block *blocks = saved->blocks.items;
     size_t from = 0;
-    size_t to = saved->blocks.len / sizeof *blocks;
+    size_t to = saved->blocks.count;
 
     while (to - from > 1) {
         size_t middle = from + (to - from) / 2;
@@ -146,7 +147,7 @@ static uint64_t find_block(const struct saved *saved, const uint8_t *key, size_t
             to = middle;
         }
     }
-    return saved->blocks.len != 0 ? blocks[from].at : 0;
+    return saved->blocks.count != 0 ? blocks[from].at : 0;
 }
 
 /* Finds the first row whose key is >= `key`. Returns the offset just after that row, or 0 if there is no such row. */
@@ -276,7 +277,7 @@ void saved_close(struct saved *saved)
     if (saved->file != NULL) {
         (void)fclose(saved->file);
     }
-    buffer_done(&saved->blocks);
+    ARRAY_DONE(&saved->blocks);
     buffer_done(&saved->keys);
     for (size_t i = 0; i < WINDOWS; i++) {
         buffer_done(&saved->for_get[i].bytes);

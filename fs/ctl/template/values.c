@@ -9,6 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/array.h"
+
 #define NO_BREAK_SPACE "\xC2\xA0"
 
 /* One call of values_add. */
@@ -32,18 +34,18 @@ static struct value *find(const struct values *values, const char *name, size_t 
         return NULL;
     }
     memcpy(&index, entry->value, sizeof index);
-    return (struct value *)(void *)values->list.data + index;
+    return &values->list.items[index];
 }
 
 /* Returns NULL if there is no memory. */
 static struct value *find_or_add(struct values *values, const char *name)
 {
     const struct value added = {.name = name};
-    size_t index = values->list.len / sizeof added;
+    size_t index = values->list.count;
     size_t len = strlen(name);
 
     if (find(values, name, len) == NULL &&
-        (buffer_append(&values->list, &added, sizeof added) != ERR_OK ||
+        (ARRAY_APPEND(&values->list, added) != ERR_OK ||
          omap_put(values->indexes, name, len, &index, sizeof index) != ERR_OK)) {
         return NULL;
     }
@@ -168,10 +170,10 @@ const struct value *values_use(struct values *values, const char *name, size_t l
 
 struct nearest_text values_hint(const struct values *values, const char *name)
 {
-    const struct value *list = (const void *)values->list.data;
+    const struct value *list = values->list.items;
     struct nearest nearest = {.word = name};
 
-    for (size_t i = 0; i < values->list.len / sizeof *list; i++) {
+    for (size_t i = 0; i < values->list.count; i++) {
         if (list[i].text != NULL && strcmp(list[i].name, name) != 0) {
             nearest_offer(&nearest, list[i].name);
         }
@@ -181,9 +183,9 @@ struct nearest_text values_hint(const struct values *values, const char *name)
 
 enum err values_check_use(const struct values *values, const char *file, struct buffer *problem)
 {
-    const struct value *list = (const void *)values->list.data;
+    const struct value *list = values->list.items;
 
-    for (size_t i = 0; i < values->list.len / sizeof *list; i++) {
+    for (size_t i = 0; i < values->list.count; i++) {
         if (list[i].version_line != 0 && !list[i].is_used) {
             return values_refuse(problem, file, list[i].version_line,
                                  "no template (*.qtmpl) uses '%s'%s; correct or remove it",
@@ -198,7 +200,7 @@ void values_done(struct values *values)
     for (size_t i = 0; i < VALUES_ORIGINS; i++) {
         ini_done(&values->files[i]);
     }
-    buffer_done(&values->list);
+    ARRAY_DONE(&values->list);
     omap_free(values->indexes);
     omap_free(values->secrets);
     *values = (struct values){0};

@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "common/base/array.h"
 #include "common/base/nearest.h"
 #include "common/base/omap.h"
 #include "common/host/ini.h"
@@ -41,9 +42,9 @@ struct values_file {
 struct values {
     const char *host;
     struct ini files[VALUES_ORIGINS];
-    struct buffer list;   /* array of struct value, one for each name */
-    struct omap *indexes; /* from a name to its index in `list` */
-    struct omap *secrets; /* for mask.h: this host's secret values of VALUES_OF_HOST */
+    ARRAY(struct value) list; /* one for each name */
+    struct omap *indexes;     /* from a name to its index in `list` */
+    struct omap *secrets;     /* for mask.h: this host's secret values of VALUES_OF_HOST */
 };
 
 /* Defines `host`, which must outlive the values. Fails with ERR_MEMORY. Call values_done in any case. */

@@ -12,6 +12,8 @@
 
 #include "fs/ctl/zkfiles/files.h"
 
+#include "common/base/array.h"
+
 #define FILES_MAX 100000u
 #define FILE_PATH_BYTES \
     (PATH_MAX + 64)     /* room for a directory plus a file name from struct found */
@@ -57,7 +59,7 @@ static enum err list_files(const char *dir, const char *kind, struct list *out,
                            struct buffer *message)
 {
     DIR *open = opendir(dir);
-    struct buffer files = {0};
+    ARRAY(struct found) files = {0};
     enum err err = ERR_OK;
 
     *out = (struct list){.count = 0};
@@ -67,12 +69,12 @@ static enum err list_files(const char *dir, const char *kind, struct list *out,
     }
     for (const struct dirent *entry; err == ERR_OK && (entry = readdir(open)) != NULL;) {
         struct found found;
-        if (take_name(entry->d_name, kind, &found) && files.len < FILES_MAX * sizeof found) {
-            err = buffer_append(&files, &found, sizeof found);
+        if (take_name(entry->d_name, kind, &found) && files.count < FILES_MAX) {
+            err = ARRAY_APPEND(&files, found);
         }
     }
     (void)closedir(open);
-    *out = (struct list){.files = (void *)files.data, .count = files.len / sizeof(struct found)};
+    *out = (struct list){.files = files.items, .count = files.count};
     if (out->count != 0) {
         qsort(out->files, out->count, sizeof(*out->files), compare);
     }

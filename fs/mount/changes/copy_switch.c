@@ -7,6 +7,7 @@
 
 #include <sys/param.h>
 
+#include "common/base/array.h"
 #include "common/base/check.h"
 #include "fs/mount/changes/changes.h"
 #include "fs/mount/mirror_copy/answers.h"
@@ -56,22 +57,22 @@ void copy_switch_deliver(struct mount *mount, struct backlog *backlog)
 
 struct changing {
     struct mount *mount;
-    struct buffer inos; /* uint64_t: the inodes that have relied on the subtree promise */
+    ARRAY(uint64_t) inos; /* the inodes that have relied on the subtree promise */
 };
 
 static void before_change(void *arg, const struct copy_node *node)
 {
     struct changing *changing = arg;
     if (hand_over(changing->mount, node) != NULL && !digest_is_border(&node->attr)) {
-        CHECK(buffer_append(&changing->inos, &node->ino, sizeof node->ino) == ERR_OK);
+        CHECK(ARRAY_APPEND(&changing->inos, node->ino) == ERR_OK);
     }
 }
 
 /* True if a node that still exists has left the subtree, and so needs a promise of its own. */
 static bool lacks_promises(const struct changing *changing)
 {
-    const uint64_t *inos = (const void *)changing->inos.data;
-    for (size_t i = 0; i < changing->inos.len / sizeof *inos; i++) {
+    const uint64_t *inos = changing->inos.items;
+    for (size_t i = 0; i < changing->inos.count; i++) {
         const struct inode *inode = inode_find(changing->mount, inos[i]);
         if (inode != NULL && inode->promised && !inode->gone &&
             !mirror_covers(changing->mount, inos[i])) {
@@ -90,7 +91,7 @@ void copy_switch_by_events(struct mount *mount, struct copy *next, struct backlo
     if (lacks_promises(&changing)) {
         changes_reclaim(mount);
     }
-    buffer_done(&changing.inos);
+    ARRAY_DONE(&changing.inos);
 }
 
 /* ---- by comparing ---- */
@@ -101,12 +102,14 @@ static bool differs_in(const struct copy *copy, const Wire__Attr *attr)
     return node == NULL || copy_attrs_differ(&node->attr, attr);
 }
 
+NAMED_ARRAY(pinned_inodes, struct inode *);
+
 /* Takes a reference to each inode, and lists them (struct inode *). Comparing one inode can free others. */
-static struct buffer pin_inodes(struct mount *mount)
+static struct pinned_inodes pin_inodes(struct mount *mount)
 {
-    struct buffer pinned = {0};
+    struct pinned_inodes pinned = {0};
     for (struct inode *inode = mount->inodes; inode != NULL; inode = inode->hh.next) {
-        CHECK(buffer_append(&pinned, &inode, sizeof inode) == ERR_OK);
+        CHECK(ARRAY_APPEND(&pinned, inode) == ERR_OK);
         inode_ref(inode);
     }
     return pinned;
@@ -115,9 +118,9 @@ static struct buffer pin_inodes(struct mount *mount)
 static void compare_inodes(struct mount *mount, const struct copy *old, bool is_restored)
 {
     const struct copy *next = mount->copy;
-    struct buffer pinned = pin_inodes(mount);
-    struct inode **inodes = (void *)pinned.data;
-    size_t count = pinned.len / sizeof *inodes;
+    struct pinned_inodes pinned = pin_inodes(mount);
+    struct inode **inodes = pinned.items;
+    size_t count = pinned.count;
     for (size_t i = 0; i < count; i++) {
         const struct copy_node *node = copy_find(old, inodes[i]->ino);
         if (node != NULL && differs_in(next, &node->attr)) {
@@ -142,7 +145,7 @@ static void compare_inodes(struct mount *mount, const struct copy *old, bool is_
     for (size_t i = 0; i < count; i++) {
         inode_unref(mount, inodes[i]);
     }
-    buffer_done(&pinned);
+    ARRAY_DONE(&pinned);
 }
 
 void copy_switch_by_comparing(struct mount *mount, struct copy *copy, struct backlog *backlog,
@@ -166,9 +169,9 @@ void copy_switch_resync(struct mount *mount)
     if (zxid == 0 || mount->copy == NULL || mount->is_switching) {
         return;
     }
-    struct buffer pinned = pin_inodes(mount);
-    struct inode **inodes = (void *)pinned.data;
-    for (size_t i = 0; i < pinned.len / sizeof *inodes; i++) {
+    struct pinned_inodes pinned = pin_inodes(mount);
+    struct inode **inodes = pinned.items;
+    for (size_t i = 0; i < pinned.count; i++) {
         const struct copy_node *node = copy_find(mount->copy, inodes[i]->ino);
         if (node != NULL && !digest_is_border(&node->attr) &&
             node->attr.azxid >= MAX(zxid, inodes[i]->attr.azxid)) {
@@ -176,5 +179,5 @@ void copy_switch_resync(struct mount *mount)
         }
         inode_unref(mount, inodes[i]);
     }
-    buffer_done(&pinned);
+    ARRAY_DONE(&pinned);
 }

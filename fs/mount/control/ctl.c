@@ -29,13 +29,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/array.h"
 #include "common/base/check.h"
 #include "common/base/text.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/control/ctl_line.h"
 #include "fs/mount/locks/lifetime.h"
-
-#define LINES_MIN 8u
 
 /* An open file. */
 struct ctl {
@@ -89,14 +88,8 @@ static enum err lines_add(struct ctl *ctl, struct ctl_line *line)
     if (ctl->line_count == MULTI_PARTS_MAX || bytes > FILE_BYTES_MAX - ctl->line_bytes) {
         return ERR_TOO_BIG;
     }
-    if (ctl->line_count == ctl->line_capacity) {
-        size_t capacity = ctl->line_capacity != 0 ? ctl->line_capacity * 2 : LINES_MIN;
-        struct ctl_line *lines = realloc(ctl->lines, capacity * sizeof *lines);
-        if (lines == NULL) {
-            return ERR_MEMORY;
-        }
-        ctl->lines = lines;
-        ctl->line_capacity = capacity;
+    if (ARRAY_GROW(ctl->lines, ctl->line_capacity, ctl->line_count + 1) != ERR_OK) {
+        return ERR_MEMORY;
     }
     ctl->lines[ctl->line_count++] = *line;
     ctl->line_bytes += bytes;

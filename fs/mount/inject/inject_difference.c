@@ -5,6 +5,7 @@
  */
 #include "fs/mount/inject/inject_internal.h"
 
+#include "common/base/array.h"
 #include "fs/mount/mirror_copy/copy.h"
 
 struct difference {
@@ -138,15 +139,24 @@ static void inject_arriving(const struct difference *difference, const struct co
     }
 }
 
+NAMED_ARRAY(name_list, const struct copy_name *);
+
+static void add_children(struct name_list *names, const struct copy_node *dir)
+{
+    for (size_t i = 0; i < copy_child_count(dir); i++) {
+        (void)ARRAY_APPEND(names, dir->children.items[i]);
+    }
+}
+
 /* Lists all names of a copy (const struct copy_name *), each after that of its directory. Without memory the list is
  * incomplete; watchers are told to rescan in any case. */
-static struct buffer list_names(const struct copy *copy)
+static struct name_list list_names(const struct copy *copy)
 {
-    struct buffer names = {0};
-    (void)buffer_append(&names, copy->root->children.data, copy->root->children.len);
-    for (size_t at = 0; at < names.len; at += sizeof(struct copy_name *)) {
-        const struct copy_node *node = (*(struct copy_name **)(void *)(names.data + at))->node;
-        (void)buffer_append(&names, node->children.data, node->children.len);
+    struct name_list names = {0};
+    add_children(&names, copy->root);
+    for (size_t at = 0; at < names.count; at++) {
+        const struct copy_node *node = names.items[at]->node;
+        add_children(&names, node);
     }
     return names;
 }
@@ -155,16 +165,16 @@ void inject_queue_difference(struct injection *injection, const struct copy *old
                              const struct copy *next)
 {
     const struct difference difference = {.injection = injection, .old = old, .next = next};
-    struct buffer list = list_names(old);
-    const struct copy_name *const *names = (const void *)list.data;
-    for (size_t i = list.len / sizeof *names; i > 0; i--) {
+    struct name_list list = list_names(old);
+    const struct copy_name *const *names = list.items;
+    for (size_t i = list.count; i > 0; i--) {
         inject_leaving(&difference, names[i - 1]);
     }
-    buffer_done(&list);
+    ARRAY_DONE(&list);
     list = list_names(next);
-    names = (const void *)list.data;
-    for (size_t i = 0; i < list.len / sizeof *names; i++) {
+    names = list.items;
+    for (size_t i = 0; i < list.count; i++) {
         inject_arriving(&difference, names[i]);
     }
-    buffer_done(&list);
+    ARRAY_DONE(&list);
 }

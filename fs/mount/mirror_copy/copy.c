@@ -17,6 +17,7 @@
 #include <sys/param.h>
 #include <utlist.h>
 
+#include "common/base/array.h"
 #include "common/node/path.h"
 
 #define ALL_PERMS 07u
@@ -180,14 +181,14 @@ static struct copy_name *name_add(struct copy *copy, struct copy_node *dir, uint
     struct copy_name *name = malloc(sizeof *name + text.len);
     size_t count = copy_child_count(dir);
     size_t at = copy_child_from(dir, cookie);
-    if (name == NULL || buffer_append(&dir->children, &name, sizeof name) != ERR_OK) {
+    if (name == NULL || ARRAY_APPEND(&dir->children, name) != ERR_OK) {
         free(name);
         copy->has_failed = true;
         return NULL;
     }
     *name = (struct copy_name){.dir = dir, .node = node, .cookie = cookie, .len = text.len};
     memcpy(name->text, text.data, text.len);
-    struct copy_name **children = (void *)dir->children.data;
+    struct copy_name **children = dir->children.items;
     memmove(&children[at + 1], &children[at], (count - at) * sizeof *children);
     children[at] = name;
     LL_PREPEND(node->names, name);
@@ -201,12 +202,12 @@ void copy_unlink(struct copy *copy, struct copy_name *name)
         return;
     }
     struct copy_node *dir = name->dir;
-    struct copy_name **children = (void *)dir->children.data;
+    struct copy_name **children = dir->children.items;
     size_t at = copy_child_from(dir, name->cookie);
     while (children[at] != name) {
         at++;
     }
-    dir->children.len -= sizeof *children;
+    dir->children.count--;
     memmove(&children[at], &children[at + 1], (copy_child_count(dir) - at) * sizeof *children);
     dir->digest -= name->share;
     copy_note_change(copy, dir, name->cookie, name->cookie);
@@ -411,7 +412,7 @@ struct copy_node *copy_put(struct copy *copy, const Wire__Attr *attr)
 static void node_free(struct copy *copy, struct copy_node *node)
 {
     HASH_DEL(copy->nodes, node); // NOLINT(clang-analyzer-core.NullDereference): uthash
-    buffer_done(&node->children);
+    ARRAY_DONE(&node->children);
     content_unref(node->content);
     content_unref(node->xattrs);
     free(node);

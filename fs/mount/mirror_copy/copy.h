@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include "common/base/array.h"
 #include "common/wire/digest.h"
 #include "fs/mount/nodes/content.h"
 
@@ -26,7 +27,7 @@ struct copy_node {
     UT_hash_handle hh;
     Wire__Attr attr;
     struct copy_name *names;
-    struct buffer children; /* struct copy_name *, ascending by cookie */
+    ARRAY(struct copy_name *) children; /* ascending by cookie */
     uint64_t digest;
     struct content
         *content; /* one reference; NULL if the data is missing or empty; can lack chunks */
@@ -73,12 +74,12 @@ struct copy_node *copy_find(const struct copy *copy, uint64_t ino);
 
 static inline size_t copy_child_count(const struct copy_node *dir)
 {
-    return dir->children.len / sizeof(struct copy_name *);
+    return dir->children.count;
 }
 
 static inline struct copy_name *copy_child_at(const struct copy_node *dir, size_t index)
 {
-    return ((struct copy_name **)(void *)dir->children.data)[index];
+    return dir->children.items[index];
 }
 
 /* Returns the index of the first child whose cookie is at least `cookie`. */

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/array.h"
 #include "common/wire/frame.h"
 
 #define RECORD_NAMES_MAX 512u        /* with the longest names, half a MiB */
@@ -39,7 +40,7 @@ static bool everybody_may(const struct copy_node *node, uint32_t perm)
 
 enum err copy_file_find_public(const struct copy_file *file, struct copy *copy)
 {
-    struct buffer dirs = {0}; /* struct copy_node *: the directories that everybody can reach */
+    ARRAY(struct copy_node *) dirs = {0}; /* the directories that everybody can reach */
     for (struct copy_node *node = copy->nodes; node != NULL; node = node->hh.next) {
         node->is_public = false;
         if (digest_has_children(&node->attr) && copy_child_count(node) != node->attr.children) {
@@ -50,9 +51,9 @@ enum err copy_file_find_public(const struct copy_file *file, struct copy *copy)
         return ERR_OK;
     }
     copy->root->is_public = everybody_may(copy->root, MAY_READ);
-    enum err err = buffer_append(&dirs, &copy->root, sizeof copy->root);
-    for (size_t at = 0; at < dirs.len && err == ERR_OK; at += sizeof copy->root) {
-        const struct copy_node *dir = *(struct copy_node **)(void *)(dirs.data + at);
+    enum err err = ARRAY_APPEND(&dirs, copy->root);
+    for (size_t at = 0; at < dirs.count && err == ERR_OK; at++) {
+        const struct copy_node *dir = dirs.items[at];
         size_t count = everybody_may(dir, MAY_SEARCH) ? copy_child_count(dir) : 0;
         /* Without its ACL a node counts as private. That guess must not remove a whole directory's data. */
         if (copy_lacks_xattrs(dir) && (dir->attr.mode & (MAY_READ | MAY_SEARCH)) != 0) {
@@ -62,11 +63,11 @@ enum err copy_file_find_public(const struct copy_file *file, struct copy *copy)
             struct copy_node *child = copy_child_at(dir, i)->node;
             child->is_public = everybody_may(child, MAY_READ);
             if (copy_child_count(child) > 0) {
-                err = buffer_append(&dirs, &child, sizeof child);
+                err = ARRAY_APPEND(&dirs, child);
             }
         }
     }
-    buffer_done(&dirs);
+    ARRAY_DONE(&dirs);
     return err;
 }
 
@@ -91,8 +92,8 @@ struct saved_node {
     uint64_t azxid;
     int64_t ctime_ns;
     bool has_xattrs;
-    struct content *content; /* one reference, or NULL */
-    struct buffer parts;     /* struct mirror_dir_range: where the content of each part is */
+    struct content *content;              /* one reference, or NULL */
+    ARRAY(struct mirror_dir_range) parts; /* where the content of each part is */
 };
 
 struct writer {
@@ -103,19 +104,19 @@ struct writer {
 
 static size_t part_count(const struct saved_node *saved)
 {
-    return saved->parts.len / sizeof(struct mirror_dir_range);
+    return saved->parts.count;
 }
 
 static struct mirror_dir_range *part_at(const struct saved_node *saved, size_t number)
 {
-    return (struct mirror_dir_range *)(void *)saved->parts.data + number;
+    return &saved->parts.items[number];
 }
 
 static void saved_free(struct copy_file *file, struct saved_node *saved)
 {
     HASH_DEL(file->nodes, saved); // NOLINT(clang-analyzer-core.NullDereference): uthash
     content_unref(saved->content);
-    buffer_done(&saved->parts);
+    ARRAY_DONE(&saved->parts);
     free(saved);
 }
 
@@ -147,7 +148,7 @@ static struct saved_node *saved_of(struct copy_file *file, uint64_t ino)
 static enum err erase(struct writer *writer, const struct mirror_dir_range *range)
 {
     writer->file->obsolete_bytes += range->len;
-    return buffer_append(&writer->change->erased, range, sizeof *range);
+    return ARRAY_APPEND(&writer->change->erased, *range);
 }
 
 /* Erases the parts from this number on. */
@@ -156,7 +157,7 @@ static enum err erase_from(struct writer *writer, struct saved_node *saved, size
     enum err err = ERR_OK;
     while (part_count(saved) > number && err == ERR_OK) {
         err = erase(writer, part_at(saved, part_count(saved) - 1));
-        saved->parts.len -= sizeof(struct mirror_dir_range);
+        saved->parts.count--;
     }
     return err;
 }
@@ -175,7 +176,7 @@ static enum err end_part(struct writer *writer, struct saved_node *saved, size_t
         err = erase(writer, part_at(saved, number));
         *part_at(saved, number) = range;
     } else if (err == ERR_OK) {
-        err = buffer_append(&saved->parts, &range, sizeof range);
+        err = ARRAY_APPEND(&saved->parts, range);
     }
     if (err == ERR_OK) {
         err = buffer_append(out, writer->part.data, writer->part.len);
@@ -345,9 +346,9 @@ struct place {
 
 struct reader {
     const uint8_t *bytes;
-    size_t len;           /* up to the end of the last commit, once that is known */
-    struct buffer places; /* struct place */
-    struct buffer queue;  /* struct copy_node *: nodes whose records are still to be read */
+    size_t len; /* up to the end of the last commit, once that is known */
+    ARRAY(struct place) places;
+    ARRAY(struct copy_node *) queue; /* nodes whose records are still to be read */
     Wire__MirrorCommit commit;
     size_t previous_len; /* up to the end of the commit before that one, or 0 */
     bool has_parts;
@@ -400,15 +401,15 @@ static enum err index_records(struct reader *reader, size_t offset)
             reader->commit = *record->commit;
             reader->previous_len = committed_len;
             committed_len = offset;
-            committed_places = reader->places.len;
+            committed_places = reader->places.count;
         } else if (record->body_case == WIRE__MIRROR_RECORD__BODY_PART) {
             place = (struct place){record->part->ino, record->part->number, offset};
             offset += MIN(record->part->bytes, reader->len - offset);
-            err = buffer_append(&reader->places, &place, sizeof place);
+            err = ARRAY_APPEND(&reader->places, place);
         } else if (record->body_case == WIRE__MIRROR_RECORD__BODY_NODE &&
                    record->node->attr != NULL) {
             place.ino = record->node->attr->ino;
-            err = buffer_append(&reader->places, &place, sizeof place);
+            err = ARRAY_APPEND(&reader->places, place);
         }
         wire_free(&record->base);
     }
@@ -416,9 +417,8 @@ static enum err index_records(struct reader *reader, size_t offset)
         return err != ERR_OK ? err : ERR_CORRUPT;
     }
     reader->len = committed_len;
-    reader->places.len = committed_places;
-    qsort(reader->places.data, committed_places / sizeof(struct place), sizeof(struct place),
-          compare_places);
+    reader->places.count = committed_places;
+    qsort(reader->places.items, committed_places, sizeof(struct place), compare_places);
     return ERR_OK;
 }
 
@@ -439,8 +439,8 @@ static Wire__MirrorRecord *read_node_record(const struct reader *reader, uint64_
 static Wire__MirrorRecord *read_newest(const struct reader *reader, uint64_t ino, size_t number,
                                        size_t *out_offset, struct frame *out_frame)
 {
-    const struct place *places = (const void *)reader->places.data;
-    size_t count = reader->places.len / sizeof *places;
+    const struct place *places = reader->places.items;
+    size_t count = reader->places.count;
     size_t low = 0;
     for (size_t high = count; low < high;) {
         size_t middle = low + (high - low) / 2;
@@ -473,8 +473,7 @@ static struct copy_node *add_node(struct reader *reader, uint64_t ino)
         node = reader->copy->root;
     }
     wire_free(&record->base);
-    return node != NULL && buffer_append(&reader->queue, &node, sizeof node) == ERR_OK ? node
-                                                                                       : NULL;
+    return node != NULL && ARRAY_APPEND(&reader->queue, node) == ERR_OK ? node : NULL;
 }
 
 static bool read_names(struct reader *reader, struct copy_node *dir, const Wire__MirrorNode *part)
@@ -544,8 +543,8 @@ static enum err read_nodes(struct reader *reader)
 {
     const struct copy_node *root = add_node(reader, reader->commit.root);
     bool is_good = root != NULL && inode_face(&root->attr) == FACE_DIR;
-    for (size_t at = 0; is_good && at < reader->queue.len; at += sizeof(struct copy_node *)) {
-        is_good = read_node(reader, *(struct copy_node **)(void *)(reader->queue.data + at));
+    for (size_t at = 0; is_good && at < reader->queue.count; at++) {
+        is_good = read_node(reader, reader->queue.items[at]);
     }
     if (reader->copy != NULL && reader->copy->has_failed) {
         return ERR_MEMORY;
@@ -560,8 +559,8 @@ static enum err read_state(struct reader *reader, size_t offset)
     if (err == ERR_OK) {
         err = read_nodes(reader);
     }
-    buffer_done(&reader->places);
-    buffer_done(&reader->queue);
+    ARRAY_DONE(&reader->places);
+    ARRAY_DONE(&reader->queue);
     return err;
 }
 

@@ -214,8 +214,8 @@ static int erase(int fd, const struct mirror_dir_range *range)
 static int append(const struct mirror_dir *dir)
 {
     const struct mirror_dir_change *change = &dir->change;
-    const struct mirror_dir_range *ranges = (const void *)change->erased.data;
-    size_t count = change->erased.len / sizeof *ranges;
+    const struct mirror_dir_range *ranges = change->erased.items;
+    size_t count = change->erased.count;
     int fd = openat(dir->fd, FILE_NAME, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
     bool is_good = fd >= 0 && lseek(fd, 0, SEEK_END) >= 0 &&
                    disk_write_all(fd, change->bytes.data, change->bytes.len) == 0 &&

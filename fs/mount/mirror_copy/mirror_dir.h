@@ -7,6 +7,7 @@
 
 #include <stdbool.h>
 
+#include "common/base/array.h"
 #include "common/base/buffer.h"
 
 struct mirror_dir;
@@ -20,15 +21,14 @@ struct mirror_dir_range {
 struct mirror_dir_change {
     struct buffer bytes;
     bool is_whole; /* `bytes` replace the file; otherwise they are appended */
-    struct buffer
-        erased;       /* struct mirror_dir_range: overwritten with zeros once `bytes` are durable */
+    ARRAY(struct mirror_dir_range) erased; /* overwritten with zeros once `bytes` are durable */
     char kept_as[48]; /* with is_whole: "", or the name under which the former file stays */
 };
 
 static inline void mirror_dir_change_done(struct mirror_dir_change *change)
 {
     buffer_done(&change->bytes);
-    buffer_done(&change->erased);
+    ARRAY_DONE(&change->erased);
 }
 
 /* Opens the directory, creates it if it is missing, and gives it the mode 700. It must not lie below `mountpoint`. If

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "common/base/array.h"
 #include "fs/mount/nodes/prefetch.h"
 
 /* The kinds of children. A set of kinds is a mask of KIND_BIT. */
@@ -15,6 +16,8 @@ enum child_kind {
 };
 
 #define KIND_BIT(kind) (1u << (kind))
+
+NAMED_ARRAY(prefetch_children, struct inode *);
 
 /* One directory in which a program has been active lately, or which was listed ahead. */
 struct prefetch {
@@ -40,14 +43,14 @@ struct prefetch {
     unsigned tree_kinds; /* these nodes are fetched in the whole subtree */
 
     /* The progress of the fetch (prefetch_run.c). */
-    uint64_t guessed;       /* this directory's share of prefetches->guessed */
-    struct buffer children; /* struct inode *; each is counted like `dir` */
-    size_t next_child;      /* the wanted ones among the earlier children have been requested */
-    struct request *page;   /* the request for a page in flight, or NULL */
-    uint64_t cookie;        /* the next page begins after this cookie */
-    uint64_t azxid;         /* of `dir` at the first page */
-    uint64_t names_number;  /* of `dir` at the first page; 0 if a name could not be cached */
-    bool is_listed;         /* the last page has arrived, or the listing has failed */
+    uint64_t guessed;                  /* this directory's share of prefetches->guessed */
+    struct prefetch_children children; /* each is counted like `dir` */
+    size_t next_child;     /* the wanted ones among the earlier children have been requested */
+    struct request *page;  /* the request for a page in flight, or NULL */
+    uint64_t cookie;       /* the next page begins after this cookie */
+    uint64_t azxid;        /* of `dir` at the first page */
+    uint64_t names_number; /* of `dir` at the first page; 0 if a name could not be cached */
+    bool is_listed;        /* the last page has arrived, or the listing has failed */
 };
 
 /* Returns the prefetch of `dir`, which is made if necessary. Its requests are made for `caller` from now on. Returns

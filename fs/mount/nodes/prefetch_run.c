@@ -13,6 +13,7 @@
 
 #include <utlist.h>
 
+#include "common/base/array.h"
 #include "common/wire/digest.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/nodes/fetch.h"
@@ -47,16 +48,6 @@ struct request {
     uint64_t bytes;
     uint64_t sent_ms;
 };
-
-static size_t child_count(const struct buffer *children)
-{
-    return children->len / sizeof(struct inode *);
-}
-
-static struct inode **child_at(const struct buffer *children, size_t index)
-{
-    return (struct inode **)(void *)children->data + index;
-}
 
 /* ---- the queue ---- */
 
@@ -112,12 +103,12 @@ static void release(struct mount *mount, struct inode *inode)
     inode_unref(mount, inode);
 }
 
-static void release_children(struct mount *mount, struct buffer *children)
+static void release_children(struct mount *mount, struct prefetch_children *children)
 {
-    for (size_t i = 0; i < child_count(children); i++) {
-        release(mount, *child_at(children, i));
+    for (size_t i = 0; i < children->count; i++) {
+        release(mount, children->items[i]);
     }
-    buffer_done(children);
+    ARRAY_DONE(children);
 }
 
 /* A removed file must not stay, because the cache cannot evict its content. */
@@ -125,16 +116,16 @@ static void release_removed(struct prefetch *prefetch)
 {
     size_t kept = 0;
     size_t next_child = prefetch->next_child;
-    for (size_t i = 0; i < child_count(&prefetch->children); i++) {
-        struct inode *child = *child_at(&prefetch->children, i);
+    for (size_t i = 0; i < prefetch->children.count; i++) {
+        struct inode *child = prefetch->children.items[i];
         if (child->gone) {
             prefetch->next_child -= i < next_child ? 1 : 0;
             release(prefetch->mount, child);
         } else {
-            *child_at(&prefetch->children, kept++) = child;
+            prefetch->children.items[kept++] = child;
         }
     }
-    prefetch->children.len = kept * sizeof(struct inode *);
+    prefetch->children.count = kept;
 }
 
 static void prefetch_free(struct prefetch *prefetch)
@@ -217,7 +208,7 @@ static bool keep_child(struct prefetch *prefetch, const Wire__Entry *entry, uint
         return false;
     }
     hold(mount, child);
-    if (buffer_append(&prefetch->children, &child, sizeof(struct inode *)) != ERR_OK) {
+    if (ARRAY_APPEND(&prefetch->children, child) != ERR_OK) {
         release(mount, child);
         return false;
     }
@@ -230,7 +221,7 @@ static bool has_seen_all(const struct prefetch *prefetch)
     const struct inode *dir = prefetch->dir;
     return prefetch->is_listed && prefetch->names_number != 0 &&
            prefetch->names_number == dir->names.number && prefetch->azxid == dir->attr.azxid &&
-           child_count(&prefetch->children) == dir->attr.children;
+           prefetch->children.count == dir->attr.children;
 }
 
 /* Keeps the children of a page, if the page is the next one, or begins a newer listing. Returns false otherwise. */
@@ -244,10 +235,10 @@ static bool take_page(struct prefetch *prefetch, uint64_t from, const Wire__Answ
         return false;
     }
     /* The old children are released last, because that might cancel the promises of the new page. */
-    struct buffer old = {0};
+    struct prefetch_children old = {0};
     if (from == 0) {
         old = prefetch->children;
-        prefetch->children = (struct buffer){0};
+        prefetch->children = (struct prefetch_children){0};
         prefetch->next_child = 0;
         prefetch->azxid = dir->attr.azxid;
         prefetch->names_number = names_begin_listing(mount, dir);
@@ -419,11 +410,11 @@ static bool request_child(struct prefetch *prefetch, struct inode *child)
 static bool request_all(struct prefetch *prefetch)
 {
     if (prefetch->wants_listing && !prefetch->is_listed && prefetch->page == NULL &&
-        child_count(&prefetch->children) < CHILDREN_MAX && !request_page(prefetch)) {
+        prefetch->children.count < CHILDREN_MAX && !request_page(prefetch)) {
         return false;
     }
-    for (; prefetch->next_child < child_count(&prefetch->children); prefetch->next_child++) {
-        if (!request_child(prefetch, *child_at(&prefetch->children, prefetch->next_child))) {
+    for (; prefetch->next_child < prefetch->children.count; prefetch->next_child++) {
+        if (!request_child(prefetch, prefetch->children.items[prefetch->next_child])) {
             return false;
         }
     }
@@ -530,7 +521,7 @@ void prefetch_note_page(struct inode *dir, uint64_t from, const Wire__Answer *an
     struct prefetch *prefetch = dir->ahead.prefetch;
     /* A program that lists a huge directory might want only the names. */
     if (prefetch != NULL && answer->grant != MIRROR_GRANT && listing_is_well_formed(answer) &&
-        (from == 0 || child_count(&prefetch->children) < PREFETCH_NODES_MAX)) {
+        (from == 0 || prefetch->children.count < PREFETCH_NODES_MAX)) {
         (void)take_page(prefetch, from, answer);
     }
 }

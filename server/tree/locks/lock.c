@@ -15,6 +15,7 @@
  */
 #include "server/tree/locks/lock.h"
 
+#include "common/base/array.h"
 #include "common/base/plant.h"
 #include "server/tree/ops/operation.h"
 
@@ -362,7 +363,7 @@ bool tree_lock_undo(struct apply *apply, uint64_t ino, enum lock_space space, ui
 struct of_session {
     bool waits_only;
     size_t count_max;
-    struct buffer found; /* array of struct indexed_lock */
+    ARRAY(struct indexed_lock) found;
 };
 
 static bool gather_found(void *arg, const struct indexed_lock *found)
@@ -370,9 +371,9 @@ static bool gather_found(void *arg, const struct indexed_lock *found)
     struct of_session *batch = arg;
 
     if (!batch->waits_only || found->state == LOCK_WAITS) {
-        append(&batch->found, found, sizeof(*found));
+        CHECK(ARRAY_APPEND(&batch->found, *found) == ERR_OK);
     }
-    return batch->found.len / sizeof(*found) < batch->count_max;
+    return batch->found.count < batch->count_max;
 }
 
 static int compare_sets(const void *a, const void *b)
@@ -397,12 +398,12 @@ bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only)
     /* If the session has too many locks for one batch, remove its waiting requests before its held locks. Otherwise
      * releasing a held lock could grant one of the session's own requests. */
     lock_each_of_session(tree, session, gather_found, &batch);
-    if (is_many && !waits_only && batch.found.len == 0) {
+    if (is_many && !waits_only && batch.found.count == 0) {
         batch.waits_only = false;
         lock_each_of_session(tree, session, gather_found, &batch);
     }
-    struct indexed_lock *found = (void *)batch.found.data;
-    size_t count = batch.found.len / sizeof(*found);
+    struct indexed_lock *found = batch.found.items;
+    size_t count = batch.found.count;
     for (size_t i = 0; i < count; i++) {
         lock_remove(tree, found[i].set, found[i].state, &found[i].lock);
     }
@@ -417,7 +418,7 @@ bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only)
             lock_grant(apply, found[i].set);
         }
     }
-    buffer_done(&batch.found);
+    ARRAY_DONE(&batch.found);
     return tree_session_locks(tree, session) != 0;
 }
 

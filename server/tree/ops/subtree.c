@@ -19,6 +19,7 @@
  *      first child.
  */
 #include "server/tree/ops/subtree.h"
+#include "common/base/array.h"
 #include "server/tree/ops/exactly_once.h"
 #include "server/tree/ops/operation.h"
 #include "server/tree/update/dir.h"
@@ -38,8 +39,8 @@ struct level {
 
 struct removal {
     struct apply *apply;
-    struct buffer levels; /* array of struct level, from the top down */
-    struct buffer path;   /* path of the current node, relative to the top */
+    ARRAY(struct level) levels; /* from the top down */
+    struct buffer path;         /* path of the current node, relative to the top */
     /* result of the last scan: be64(cookie) be64(length) name for each child */
     struct buffer children;
     struct buffer cursor; /* cursor of the previous batch */
@@ -49,12 +50,12 @@ struct removal {
 
 static size_t depth_of(const struct removal *removal)
 {
-    return removal->levels.len / sizeof(struct level);
+    return removal->levels.count;
 }
 
 static struct level *level_at(const struct removal *removal, size_t depth)
 {
-    return (struct level *)(void *)removal->levels.data + depth;
+    return &removal->levels.items[depth];
 }
 
 static struct level *deepest(const struct removal *removal)
@@ -195,7 +196,7 @@ static enum err descend(struct removal *removal, const struct node_attr *dir)
         err = ERR_NAME_TOO_LONG;
     }
     if (err == ERR_OK) {
-        append(&removal->levels, &level, sizeof(level));
+        CHECK(ARRAY_APPEND(&removal->levels, level) == ERR_OK);
     }
     return err;
 }
@@ -246,7 +247,7 @@ static enum err empty_top(struct removal *removal)
             continue;
         }
         removal->path.len = deepest(removal)->path_len;
-        removal->levels.len -= sizeof(struct level);
+        removal->levels.count--;
         if (depth_of(removal) > 0) {
             err = drop(removal, at);
         }
@@ -297,7 +298,7 @@ enum err subtree_remove(struct apply *apply, const Wire__Address *at)
         err = ERR_OK;
     }
     note_write(&removal, err);
-    buffer_done(&removal.levels);
+    ARRAY_DONE(&removal.levels);
     buffer_done(&removal.path);
     buffer_done(&removal.children);
     buffer_done(&removal.cursor);

@@ -10,6 +10,8 @@
  */
 #include "server/tree/rollout/watched.h"
 
+#include "common/base/array.h"
+
 #define KEY_HEAD_BYTES 10u /* 'Y' 'w' be64(directory) */
 #define ROW_BYTES      32u
 
@@ -145,8 +147,8 @@ struct level {
 struct notes {
     struct tree *tree;
     uint64_t dir; /* UINT64_MAX before the first event */
-    struct buffer
-        levels; /* a struct level for each history at or above `dir`; empty if `dir` is gone */
+    ARRAY(struct level)
+    levels; /* a struct level for each history at or above `dir`; empty if `dir` is gone */
     size_t dir_len;
     struct buffer
         path; /* the absolute path of `dir` (dir_len bytes), then the rest of an event's path */
@@ -214,13 +216,13 @@ static void enter(struct notes *notes, uint64_t dir)
     struct node_name name;
 
     notes->dir = dir;
-    buffer_clear(&notes->levels);
+    notes->levels.count = 0;
     buffer_clear(&notes->path);
     for (uint64_t steps = 0;; steps++) {
         const struct history *history = history_get(tree, dir);
         CHECK_OP(steps, <=, tree->node_count);
         if (history != NULL && history->state.is_on) {
-            append(&notes->levels, &(struct level){dir, notes->path.len}, sizeof(struct level));
+            CHECK(ARRAY_APPEND(&notes->levels, (struct level){dir, notes->path.len}) == ERR_OK);
         }
         if (dir == ROOT_INO || !row_get(tree, key_of(PATH_ROW, dir), &tree->histories.row) ||
             tree->histories.row.len <= 8) {
@@ -244,8 +246,8 @@ static void note(struct notes *notes, uint64_t dir, struct node_name rest, enum 
     CHECK(buffer_reserve(path, 1) != NULL); /* The root's empty path needs an address too. */
     append(path, "/", rest.len != 0 && rest.bytes[0] != '/' ? 1 : 0);
     append(path, rest.bytes, rest.len);
-    for (size_t i = 0; i < notes->levels.len; i += sizeof(struct level)) {
-        const struct level *level = (const void *)(notes->levels.data + i);
+    for (size_t i = 0; i < notes->levels.count; i++) {
+        const struct level *level = &notes->levels.items[i];
         size_t from = notes->dir_len - level->len;
         const struct watched_path at = {level->dir, name_of(path->data + from, path->len - from)};
         touch_at_and_above(notes->tree, at, event);
@@ -257,7 +259,7 @@ static void note(struct notes *notes, uint64_t dir, struct node_name rest, enum 
 
 static void notes_done(struct notes *notes)
 {
-    buffer_done(&notes->levels);
+    ARRAY_DONE(&notes->levels);
     buffer_done(&notes->path);
 }
 

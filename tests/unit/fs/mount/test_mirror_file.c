@@ -123,8 +123,8 @@ static bool save(struct saves *saves)
     assert_ok(buffer_append(&saves->bytes, change.bytes.data, change.bytes.len));
     buffer_clear(&saves->unerased);
     assert_ok(buffer_append(&saves->unerased, saves->bytes.data, saves->bytes.len));
-    const struct mirror_dir_range *ranges = (const void *)change.erased.data;
-    for (size_t i = 0; i < change.erased.len / sizeof *ranges; i++) {
+    const struct mirror_dir_range *ranges = change.erased.items;
+    for (size_t i = 0; i < change.erased.count; i++) {
         memset(saves->bytes.data + ranges[i].offset, 0, ranges[i].len);
     }
     mirror_dir_change_done(&change);
