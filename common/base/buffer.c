@@ -28,6 +28,14 @@ static bool has_room(const struct buffer *buffer, size_t len)
     return buffer->len <= max && len <= max - buffer->len;
 }
 
+static enum err fail(struct buffer *buffer, enum err err)
+{
+    if (buffer->err == ERR_OK) {
+        buffer->err = err;
+    }
+    return err;
+}
+
 /* Makes the capacity at least `needed`, doubling so that n appends cost O(n). */
 static enum err grow(struct buffer *buffer, size_t needed)
 {
@@ -42,7 +50,7 @@ static enum err grow(struct buffer *buffer, size_t needed)
     }
     uint8_t *data = realloc(buffer->data, capacity);
     if (data == NULL) {
-        return ERR_MEMORY;
+        return fail(buffer, ERR_MEMORY);
     }
     buffer->data = data;
     buffer->capacity = capacity;
@@ -55,11 +63,13 @@ void buffer_done(struct buffer *buffer)
     buffer->data = NULL;
     buffer->len = 0;
     buffer->capacity = 0;
+    buffer->err = ERR_OK;
 }
 
 void buffer_clear(struct buffer *buffer)
 {
     buffer->len = 0;
+    buffer->err = ERR_OK;
 }
 
 enum err buffer_append(struct buffer *buffer, const void *bytes, size_t len)
@@ -68,7 +78,7 @@ enum err buffer_append(struct buffer *buffer, const void *bytes, size_t len)
         return ERR_OK; /* `bytes` can be NULL here, and memcpy does not allow NULL */
     }
     if (!has_room(buffer, len)) {
-        return ERR_TOO_BIG;
+        return fail(buffer, ERR_TOO_BIG);
     }
     enum err err = grow(buffer, buffer->len + len);
     if (err != ERR_OK) {
@@ -116,10 +126,10 @@ enum err buffer_printf(struct buffer *buffer, const char *format, ...)
     int len = vsnprintf(NULL, 0, format, arguments);
     va_end(arguments);
     if (len < 0) {
-        return ERR_INVALID;
+        return fail(buffer, ERR_INVALID);
     }
     if (!has_room(buffer, (size_t)len)) {
-        return ERR_TOO_BIG;
+        return fail(buffer, ERR_TOO_BIG);
     }
     /* the NUL does not count against the maximum */
     enum err err = grow(buffer, buffer->len + (size_t)len + 1);

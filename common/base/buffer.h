@@ -17,6 +17,8 @@ struct buffer {
     size_t capacity;
     /* Maximum length, or 0 for none. An append beyond it fails with ERR_TOO_BIG and changes nothing. */
     size_t max;
+    /* The first error of an append since the buffer was cleared. After several appends it is enough to check this. */
+    enum err err;
 };
 
 /* Frees the bytes. The buffer is then empty and keeps its maximum size. */
@@ -25,7 +27,7 @@ void buffer_done(struct buffer *buffer);
 /* Keeps the memory, drops the content. */
 void buffer_clear(struct buffer *buffer);
 
-/* These functions append to the buffer. On ERR_MEMORY or ERR_TOO_BIG the buffer is unchanged. */
+/* These functions append to the buffer. On ERR_MEMORY or ERR_TOO_BIG the content is unchanged. */
 enum err buffer_append(struct buffer *buffer, const void *bytes, size_t len);
 enum err buffer_append_u8(struct buffer *buffer, uint8_t value);
 enum err buffer_append_be16(struct buffer *buffer, uint16_t value);

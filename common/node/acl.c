@@ -267,38 +267,32 @@ enum err acl_parse(const char *text, size_t len, struct buffer *out)
     return ERR_ACL_INVALID;
 }
 
-static enum err print_line(const struct acl_line *line, struct buffer *out)
+static void print_line(const struct acl_line *line, struct buffer *out)
 {
-    enum err err = buffer_append(out, line->scheme, line->scheme_len);
-
-    if (err == ERR_OK) {
-        err = buffer_append_u8(out, ':');
-    }
-    if (err == ERR_OK) {
-        err = buffer_append(out, line->id, line->id_len);
-    }
-    if (err == ERR_OK) {
-        err = buffer_append_u8(out, ':');
-    }
-    for (size_t i = 0; i < LETTERS && err == ERR_OK; i++) {
+    (void)buffer_append(out, line->scheme, line->scheme_len);
+    (void)buffer_append_u8(out, ':');
+    (void)buffer_append(out, line->id, line->id_len);
+    (void)buffer_append_u8(out, ':');
+    for (size_t i = 0; i < LETTERS; i++) {
         if ((line->perms & (uint32_t)letters[i].perm) != 0) {
-            err = buffer_append_u8(out, (uint8_t)letters[i].letter);
+            (void)buffer_append_u8(out, (uint8_t)letters[i].letter);
         }
     }
-    return err;
 }
 
 enum err acl_print(const uint8_t *list, size_t len, struct buffer *out)
 {
     struct acl_line line;
     size_t at = 0;
-    enum err err = len == 0 ? print_line(&acl_open, out) : ERR_OK;
 
-    while (err == ERR_OK && acl_next(list, len, &at, &line)) {
-        err = print_line(&line, out);
-        if (err == ERR_OK && at != len) {
-            err = buffer_append_u8(out, ',');
+    if (len == 0) {
+        print_line(&acl_open, out);
+    }
+    while (acl_next(list, len, &at, &line)) {
+        print_line(&line, out);
+        if (at != len) {
+            (void)buffer_append_u8(out, ',');
         }
     }
-    return err;
+    return out->err;
 }

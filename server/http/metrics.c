@@ -17,46 +17,36 @@
 #include "server/http/rollout_survey.h"
 #include "server/native/native.h"
 
-/* The text of the metrics. The first error is remembered in `err`, so the caller has to check only once, at the end. */
-struct output {
-    struct buffer *text;
-    enum err err;
-};
+/* answer_metrics checks the buffer's error once, at the end. */
+#define PRINT(out, ...) ((void)buffer_printf(out, __VA_ARGS__))
 
-static void note(struct output *out, enum err err)
+static void head(struct buffer *out, const char *name, const char *type, const char *help)
 {
-    out->err = out->err != ERR_OK ? out->err : err;
+    (void)prometheus_head(out, name, type, help);
 }
 
-#define PRINT(out, ...) note(out, buffer_printf((out)->text, __VA_ARGS__))
-
-static void head(struct output *out, const char *name, const char *type, const char *help)
-{
-    note(out, prometheus_head(out->text, name, type, help));
-}
-
-static void gauge(struct output *out, const char *name, const char *help, uint64_t value)
+static void gauge(struct buffer *out, const char *name, const char *help, uint64_t value)
 {
     head(out, name, "gauge", help);
-    note(out, prometheus_value(out->text, name, "", value));
+    (void)prometheus_value(out, name, "", value);
 }
 
-static void counter(struct output *out, const char *name, const char *help, uint64_t value)
+static void counter(struct buffer *out, const char *name, const char *help, uint64_t value)
 {
     head(out, name, "counter", help);
-    note(out, prometheus_value(out->text, name, "", value));
+    (void)prometheus_value(out, name, "", value);
 }
 
-static void histogram(struct output *out, const char *name, const char *help,
+static void histogram(struct buffer *out, const char *name, const char *help,
                       const struct histogram *from)
 {
     head(out, name, "histogram", help);
-    note(out, prometheus_histogram(out->text, name, "", from));
+    (void)prometheus_histogram(out, name, "", from);
 }
 
 /* ---- this replica ---- */
 
-static void put_replica(struct output *out, struct replica *replica, const struct health *health)
+static void put_replica(struct buffer *out, struct replica *replica, const struct health *health)
 {
     struct raft_status raft;
     uint64_t applied = replica->applied_index;
@@ -93,7 +83,7 @@ static void put_replica(struct output *out, struct replica *replica, const struc
             replica->events_sent);
 }
 
-static void put_process(struct output *out, const struct replica *replica)
+static void put_process(struct buffer *out, const struct replica *replica)
 {
     struct replica_host host = {0};
     const struct space_parts space = space_parts(replica);
@@ -114,7 +104,7 @@ static void put_process(struct output *out, const struct replica *replica)
 }
 
 /* Writes one histogram for each kind of request that has occurred. `kinds` is indexed by the field numbers of `of`. */
-static void put_kinds(struct output *out, const char *name, const char *help,
+static void put_kinds(struct buffer *out, const char *name, const char *help,
                       const ProtobufCMessageDescriptor *of, const struct histogram *kinds,
                       unsigned count)
 {
@@ -124,12 +114,12 @@ static void put_kinds(struct output *out, const char *name, const char *help,
         char label[64];
         if (field != NULL && histogram_count(&kinds[i]) != 0) {
             (void)snprintf(label, sizeof(label), "operation=\"%s\"", field->name);
-            note(out, prometheus_histogram(out->text, name, label, &kinds[i]));
+            (void)prometheus_histogram(out, name, label, &kinds[i]);
         }
     }
 }
 
-static void put_latencies(struct output *out, const struct stats *stats)
+static void put_latencies(struct buffer *out, const struct stats *stats)
 {
     histogram(out, "log_sync_seconds", "time to write and sync a group of log entries",
               &stats->sync);
@@ -176,7 +166,7 @@ static struct member_gauge member_gauge(const struct health_member *member, size
     return gauges[index];
 }
 
-static void put_member_gauge(struct output *out, const struct health *health, size_t index)
+static void put_member_gauge(struct buffer *out, const struct health *health, size_t index)
 {
     struct member_gauge row = member_gauge(&(struct health_member){0}, index);
 
@@ -190,7 +180,7 @@ static void put_member_gauge(struct output *out, const struct health *health, si
     }
 }
 
-static void put_health(struct output *out, const struct health *health)
+static void put_health(struct buffer *out, const struct health *health)
 {
     const struct health_member *end = health->member + health->member_count;
 
@@ -222,7 +212,7 @@ static void put_health(struct output *out, const struct health *health)
     }
 }
 
-static void put_disk_times(struct output *out, const struct replica *replica)
+static void put_disk_times(struct buffer *out, const struct replica *replica)
 {
     const struct disk_times *times = replica->env.disk_times;
 
@@ -242,17 +232,19 @@ static void put_disk_times(struct output *out, const struct replica *replica)
 enum err answer_metrics(const struct question *question, struct answer *answer)
 {
     struct replica *replica = question->replica;
-    struct output out = {.text = &answer->body};
+    struct buffer *out = &answer->body;
     struct health health;
 
     health_evaluate(replica, &health);
-    put_replica(&out, replica, &health);
-    put_process(&out, replica);
-    put_disk_times(&out, replica);
-    put_latencies(&out, &replica->stats);
-    note(&out, histories_metrics(replica, out.text));
-    note(&out, rollout_survey_metrics(question->survey, out.text));
-    put_health(&out, &health);
+    put_replica(out, replica, &health);
+    put_process(out, replica);
+    put_disk_times(out, replica);
+    put_latencies(out, &replica->stats);
+    enum err err = histories_metrics(replica, out);
+    if (err == ERR_OK) {
+        err = rollout_survey_metrics(question->survey, out);
+    }
+    put_health(out, &health);
     answer->type = "text/plain; version=0.0.4";
-    return out.err;
+    return err != ERR_OK ? err : out->err;
 }

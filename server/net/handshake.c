@@ -64,14 +64,11 @@ static enum err prove(const struct handshake *handshake, const struct handshake_
     const struct buffer *acceptor = handshake->is_dialer ? &handshake->other : &handshake->own;
     struct buffer text = {0};
     unsigned int len = PROOF_BYTES;
-    enum err err = buffer_append_u8(&text, (uint8_t)purpose);
 
-    if (err == ERR_OK) {
-        err = buffer_append(&text, dialer->data, dialer->len);
-    }
-    if (err == ERR_OK) {
-        err = buffer_append(&text, acceptor->data, acceptor->len);
-    }
+    (void)buffer_append_u8(&text, (uint8_t)purpose);
+    (void)buffer_append(&text, dialer->data, dialer->len);
+    (void)buffer_append(&text, acceptor->data, acceptor->len);
+    enum err err = text.err;
     if (err == ERR_OK &&
         HMAC(EVP_sha256(), key->bytes, (int)key->len, text.data, text.len, out, &len) == NULL) {
         err = ERR_MEMORY;

@@ -443,10 +443,9 @@ static enum err gather_below(const struct zk_watches *watches, struct side sides
          path = path->hh.next) {
         for (size_t i = 0; i < 2; i++) {
             if (is_below(path, sides[i].top->path, sides[i].top->len)) {
-                err = buffer_append_be16(&sides[i].paths, (uint16_t)path->len);
-                if (err == ERR_OK) {
-                    err = buffer_append(&sides[i].paths, path->bytes, path->len);
-                }
+                (void)buffer_append_be16(&sides[i].paths, (uint16_t)path->len);
+                (void)buffer_append(&sides[i].paths, path->bytes, path->len);
+                err = sides[i].paths.err;
             }
         }
     }
@@ -475,10 +474,9 @@ static enum err subtree_event(const struct side *side, enum zk_event event,
         below.subject.attr = &below_attr;
         below.subject.visibility = VISIBILITY_UNKNOWN;
         buffer_clear(&path);
-        err = buffer_append(&path, now->path, now->len);
-        if (err == ERR_OK) {
-            err = buffer_append(&path, below.path + top.len, below.len - top.len);
-        }
+        (void)buffer_append(&path, now->path, now->len);
+        (void)buffer_append(&path, below.path + top.len, below.len - top.len);
+        err = path.err;
         if (err == ERR_OK &&
             tree_lookup(top.replica->tree,
                         &(struct tree_address){.path = path.data, .path_len = path.len},

@@ -123,10 +123,10 @@ static enum err follow_root(struct stream *stream, const Wire__Change *change)
     const ProtobufCBinaryData *from = leaves ? &change->path : &change->to_path;
     const ProtobufCBinaryData *to = leaves ? &change->to_path : &change->path;
     struct buffer root = {0};
-    enum err err = buffer_append(&root, to->data, to->len);
-    if (err == ERR_OK) {
-        err = buffer_printf(&root, "%s", (const char *)stream->root.data + from->len);
-    }
+
+    (void)buffer_append(&root, to->data, to->len);
+    (void)buffer_printf(&root, "%s", (const char *)stream->root.data + from->len);
+    enum err err = root.err;
     if (err != ERR_OK) {
         buffer_done(&root);
         return err;

@@ -101,19 +101,16 @@ void status_text(struct task *task)
         {"name_cache", mount->name_cache->is_on},
     };
     struct buffer text = {0};
-    enum err err = buffer_printf(&text, "state %s\nserver %s\n", state_of(mount, &status),
-                                 status.server[0] != '\0' ? status.server : "-");
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0] && err == ERR_OK; i++) {
-        err = buffer_printf(&text, "%s %" PRIu64 "\n", numbers[i].name, numbers[i].value);
+    (void)buffer_printf(&text, "state %s\nserver %s\n", state_of(mount, &status),
+                        status.server[0] != '\0' ? status.server : "-");
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        (void)buffer_printf(&text, "%s %" PRIu64 "\n", numbers[i].name, numbers[i].value);
     }
-    if (err == ERR_OK) {
-        err = buffer_printf(&text, "lineage %016" PRIx64 "%016" PRIx64 "\nroster %s\n",
-                            get_be64(status.lineage), get_be64(status.lineage + 8), status.roster);
-    }
-    if (err == ERR_OK) {
-        const char *reason = mount->name_cache->off_reason;
-        err = buffer_printf(&text, "name_cache_off %s\n", reason != NULL ? reason : "-");
-    }
+    (void)buffer_printf(&text, "lineage %016" PRIx64 "%016" PRIx64 "\nroster %s\n",
+                        get_be64(status.lineage), get_be64(status.lineage + 8), status.roster);
+    const char *reason = mount->name_cache->off_reason;
+    (void)buffer_printf(&text, "name_cache_off %s\n", reason != NULL ? reason : "-");
+    enum err err = text.err;
     if (err == ERR_OK && mount->mirror != NULL) {
         err = put_mirror(&mount->mirror_status, &text);
     }

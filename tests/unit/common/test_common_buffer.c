@@ -266,3 +266,15 @@ TEST_F(beginning_a_frame_in_a_full_buffer_changes_nothing)
     assert_int_equal(start, 77);
     assert_int_equal(buffer.len, 1);
 }
+
+TEST(a_buffer_remembers_its_first_error_until_it_is_cleared)
+{
+    struct buffer text = {.max = 4};
+
+    assert_int_equal(buffer_printf(&text, "too long"), ERR_TOO_BIG);
+    assert_int_equal(buffer_append(&text, "ok", 2), ERR_OK);
+    assert_int_equal(text.err, ERR_TOO_BIG);
+    buffer_clear(&text);
+    assert_int_equal(text.err, ERR_OK);
+    buffer_done(&text);
+}
