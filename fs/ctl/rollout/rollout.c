@@ -3,6 +3,7 @@
  * quorumctl rollout: shows which hosts run the newest change, waits for them, and pins hosts (docs/reference/deploys.md).
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/clock.h"
 #include "common/base/version.h"
@@ -13,8 +14,11 @@
 #include "fs/ctl/watch/rollback_service.h"
 
 /* Ids of the options that have no short form. */
-#define ROLLBACK_DIR 1
-#define CHANGE       2
+#define UNDO   1
+#define CHANGE 2
+
+/* A wait often begins together with its agents, so it says only after this time that there is none. */
+#define AGENT_START_MS 10000u
 
 /* One run of `status` or `wait`. */
 struct wait {
@@ -161,7 +165,7 @@ static bool is_final(const struct ctl *ctl, const struct rollout_table *table,
         has_witness = has_witness || rollout_has_witness(table, table->rows[i]);
     }
     if (verdict == CTL_REFUSED) {
-        return !ctl->given[ROLLBACK_DIR] || has_witness || counts.waiting == counts.stuck;
+        return !ctl->given[UNDO] || has_witness || counts.waiting == counts.stuck;
     }
     bool needs_help = find_abandoned(table) != NULL || (!ctl->given['w'] && counts.stuck != 0);
     return verdict == CTL_OK || (needs_help && counts.waiting == counts.stuck);
@@ -170,6 +174,7 @@ static bool is_final(const struct ctl *ctl, const struct rollout_table *table,
 /* Polls until the verdict is final or the time is up. */
 static enum err poll_table(struct ctl *ctl, struct wait *wait, struct rollout_table *table)
 {
+    uint64_t agents_due_ms = MIN(clock_monotonic_ms() + AGENT_START_MS, wait->until_ms);
     bool has_explained = false;
 
     for (;;) {
@@ -183,8 +188,11 @@ static enum err poll_table(struct ctl *ctl, struct wait *wait, struct rollout_ta
         if (err != ERR_OK || wait->later.is_listed || is_final(ctl, table, wait)) {
             return err;
         }
-        has_explained = has_explained || explain_no_hosts(ctl, table);
-        if (clock_monotonic_ms() >= wait->until_ms) {
+        uint64_t now_ms = clock_monotonic_ms();
+        if (!has_explained && (now_ms >= agents_due_ms || rollout_unserved(table) != NULL)) {
+            has_explained = explain_no_hosts(ctl, table);
+        }
+        if (now_ms >= wait->until_ms) {
             return ERR_OK;
         }
         rollout_pause(ctl, table);
@@ -204,8 +212,8 @@ static bool is_up_to_deploy(const struct rollout_table *table)
 }
 
 /* The rollback needs the reports of all hosts, which the polls leave out. */
-static void rollback(struct ctl *ctl, const struct rollout_table *table, const struct wait *wait,
-                     json_t *json)
+static void roll_back(struct ctl *ctl, const struct rollout_table *table, const struct wait *wait,
+                      json_t *json)
 {
     struct rollout_table all = {.row_count = 0};
     enum err err = rollout_read(ctl, wait->begin_zxid, /* all_reports */ true, &all);
@@ -253,8 +261,8 @@ static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
     if (code == CTL_INCOMPLETE) {
         explain_abandoned(ctl, find_abandoned(table));
     }
-    if (code == CTL_REFUSED && ctl->given[ROLLBACK_DIR]) {
-        rollback(ctl, table, wait, object);
+    if (code == CTL_REFUSED && ctl->given[UNDO]) {
+        roll_back(ctl, table, wait, object);
     }
     if (ctl->json) {
         const char *result = code == CTL_REFUSED ? "refused" : "incomplete";
@@ -274,10 +282,10 @@ static enum ctl_exit run_until(struct ctl *ctl, const char *argument, uint64_t u
     if (!parse_goal(ctl, &wait.goal) || !parse_change(ctl, &wait.change_zxid)) {
         return CTL_USAGE;
     }
-    if (ctl->given[ROLLBACK_DIR]) {
+    if (ctl->given[UNDO]) {
         rollback_service_accept();
     }
-    if (!rollout_open(ctl, argument, ctl->given[ROLLBACK_DIR] ? SESSION_TIMEOUT_MS_DEFAULT : 0,
+    if (!rollout_open(ctl, argument, ctl->given[UNDO] ? SESSION_TIMEOUT_MS_DEFAULT : 0,
                       FEATURE_HISTORY) ||
         ctl_end(ctl, argument, follow_link(ctl)) != CTL_OK) {
         return CTL_FAILED;
@@ -418,7 +426,7 @@ static const struct action {
     enum ctl_exit (*run)(struct ctl *ctl, char **argv);
 } actions[] = {
     {"status", "PATH", 1, {'l', 'n'}, run_status},
-    {"wait", "PATH", 1, {'l', 'n', 'w', ROLLBACK_DIR, CHANGE}, run_wait},
+    {"wait", "PATH", 1, {'l', 'n', 'w', UNDO, CHANGE}, run_wait},
     {"only", "HOSTS PATH", 2, {0}, run_only},
     {"all", "PATH", 1, {CHANGE}, run_all},
     {"forget", "HOST PATH", 2, {0}, run_forget},
@@ -480,7 +488,7 @@ const struct command command_rollout = {
     .options = {{'l', "long", false},
                 {'n', "hosts", true},
                 {'w', "wait", true},
-                {ROLLBACK_DIR, "undo", false},
+                {UNDO, "undo", false},
                 {CHANGE, "change", true}},
     .arguments_min = 1,
     .arguments_max = 3,
