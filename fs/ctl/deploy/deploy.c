@@ -11,6 +11,12 @@
 
 #include "common/base/clock.h"
 #include "common/base/version.h"
+#include "fs/ctl/deploy/deploy_changes.h"
+#include "fs/ctl/deploy/deploy_checks.h"
+#include "fs/ctl/deploy/deploy_hosts.h"
+#include "fs/ctl/deploy/deploy_lock.h"
+#include "fs/ctl/deploy/deploy_print.h"
+#include "fs/ctl/deploy/deploy_write.h"
 
 /* ---- actions ---- */
 

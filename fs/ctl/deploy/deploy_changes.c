@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads from the history what a deploy has changed, and whether the changes of others disturb it.
+ * See deploy_changes.h.
  */
+#include "fs/ctl/deploy/deploy_changes.h"
+
 #include <string.h>
 
-#include "fs/ctl/deploy/deploy.h"
 #include "fs/ctl/history/journal.h"
 
 /* Attempts of a step while excluded names keep changing. */

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a deploy checks before it changes the tree: the history and the content.
+ * See deploy_checks.h.
  */
+#include "fs/ctl/deploy/deploy_checks.h"
+
 #include <string.h>
 
 #include "common/node/path.h"
-#include "fs/ctl/deploy/deploy.h"
 
 /* ---- the history ---- */
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "fs/ctl/deploy/deploy.h"
+#include "fs/ctl/deploy/deploy_print.h"
 
 /* Ids of the options that have no short form. */
 enum {

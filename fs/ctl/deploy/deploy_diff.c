@@ -5,10 +5,11 @@
  * The output often ends up in a pipeline's log. So it has no line of a file that is private before or after the deploy, by
  * its own mode or by that of a directory above it.
  */
+#include "fs/ctl/deploy/deploy_diff.h"
+
 #include <string.h>
 #include <sys/stat.h>
 
-#include "fs/ctl/deploy/deploy.h"
 #include "fs/ctl/history/diff_lines.h"
 
 struct review {

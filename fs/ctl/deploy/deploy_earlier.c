@@ -9,10 +9,12 @@
  * Invariant: an entry is kept or rolled back as a whole, and no kept entry touches what a rolled back one has changed, in
  * whichever order they came. Otherwise hosts could get half a transaction, or a renamed file could lose both its names.
  */
+#include "fs/ctl/deploy/deploy_earlier.h"
+
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/ctl/deploy/deploy.h"
+#include "fs/ctl/deploy/deploy_changes.h"
 #include "fs/ctl/history/journal.h"
 
 /* The changes of one log entry. */

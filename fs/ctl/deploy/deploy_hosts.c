@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Names the hosts of a deploy to the user.
+ * See deploy_hosts.h.
  */
+#include "fs/ctl/deploy/deploy_hosts.h"
+
 #include "common/base/version.h"
-#include "fs/ctl/deploy/deploy.h"
 
 #define NAMED_MAX 20u /* exceptions in the whole text; the JSON has all */
 

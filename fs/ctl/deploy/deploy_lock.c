@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Takes the deploy lock of a path, which is also its pin (RolloutOp).
+ * See deploy_lock.h.
  */
+#include "fs/ctl/deploy/deploy_lock.h"
+
 #include <pwd.h>
 #include <unistd.h>
-
-#include "fs/ctl/deploy/deploy.h"
 
 /* Formats "USER@HOST (pid N)" and the text of -m. */
 static ProtobufCBinaryData name_deployer(const char *note, char text[static DEPLOYER_BYTES_MAX])

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells the user how a deploy goes. A change has the zxid that `quorumctl log` shows for it.
+ * See deploy_print.h. A change has the zxid that `quorumctl log` shows for it.
  */
+#include "fs/ctl/deploy/deploy_print.h"
+
 #include <stdarg.h>
 
 #include "common/base/clock.h"
 #include "common/base/version.h"
-#include "fs/ctl/deploy/deploy.h"
+#include "fs/ctl/deploy/deploy_hosts.h"
 
 static const struct {
     const char *name;

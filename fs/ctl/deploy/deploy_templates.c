@@ -5,10 +5,11 @@
  * They are no errors, because a deploy does not know which agents install the files. Nor does it know the `path` of each
  * agent, so each .qvalues covers the templates in and below its own directory.
  */
+#include "fs/ctl/deploy/deploy_templates.h"
+
 #include <string.h>
 #include <sys/stat.h>
 
-#include "fs/ctl/deploy/deploy.h"
 #include "fs/ctl/template/template.h"
 
 #define WARNINGS_SHOWN 10u

@@ -1,11 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The transactions of a deploy: its change, its rollback, and the rollback of an unfinished deploy.
+ * See deploy_write.h.
  */
+#include "fs/ctl/deploy/deploy_write.h"
+
 #include <sys/param.h>
 
 #include "common/base/version.h"
-#include "fs/ctl/deploy/deploy.h"
+#include "fs/ctl/deploy/deploy_changes.h"
+#include "fs/ctl/deploy/deploy_checks.h"
+#include "fs/ctl/deploy/deploy_diff.h"
+#include "fs/ctl/deploy/deploy_earlier.h"
+#include "fs/ctl/deploy/deploy_print.h"
+#include "fs/ctl/deploy/deploy_templates.h"
 #include "fs/ctl/restore/restore_past.h"
 
 /* The transaction fails if the deploy has lost its lock, or if somebody else has changed the path. */

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The data that all modules of the driver share. deploy.h gives their order.
+ */
+#pragma once
+
+#include "fs/ctl/deploy/machine.h"
+#include "fs/ctl/restore/put.h"
+#include "fs/ctl/rollout/rollout.h"
+
+/* The command line. Its texts belong to `ctl`. */
+struct deploy_options {
+    const char *argument; /* PATH as the user gave it */
+    const char *local;    /* NULL with --at */
+    struct moment moment; /* the value of --at */
+    struct deploy_policy policy;
+    const char *note; /* may be NULL */
+    const char *excludes[CTL_LIST_MAX + 1];
+    const char *privates[CTL_LIST_MAX + 1];
+    bool copies_modes;
+    bool allows_empty;
+    bool is_dry_run;
+    bool shows_diff;
+};
+
+/* The caller of deploy_run sets the first three fields and zeroes the rest. The struct must not move.
+ *
+ * The driver may read all of `machine`, but writes only two fields: state_zxid and fleet.change. Before the machine's
+ * first step, it also uses machine.fleet to check the hosts and to plan a dry run. */
+struct deploy {
+    struct ctl *ctl;
+    struct deploy_options *options;
+    json_t *json;      /* with --json: the result so far; else NULL */
+    struct put *local; /* NULL with --at */
+    struct machine machine;
+    uint64_t session;      /* the session that last took or renewed the lock */
+    uint64_t own_pin_zxid; /* the version that an earlier deploy with our key has pinned, or 0 */
+    bool is_base_current;  /* the path had the pinned version until the deploy's change */
+    bool has_checked_sizes;
+    bool has_diff_failed;
+    bool
+        has_printed_error; /* the last action has explained its failure, so NEWS_ERROR stays silent */
+    struct rollout_table table; /* the last poll */
+    size_t named_count;         /* hosts that the output has named */
+};
+
+/* Returns the absolute path in the tree that gets the new version. */
+static inline ProtobufCBinaryData deploy_path(const struct deploy *deploy)
+{
+    return wire_bytes(deploy->ctl->path.data, deploy->ctl->path.len);
+}

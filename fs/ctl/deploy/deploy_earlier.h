@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides which changes survive the rollback of an unfinished deploy (docs/reference/deploys.md, "If a deploy dies").
+ */
+#pragma once
+
+#include "fs/ctl/deploy/deploy_context.h"
+
+/* Sorts the changes since machine.base_zxid into those of an unfinished deploy and those of other writers. Adds the paths
+ * that only the others have changed to `kept`, in the form of subtree.skipped. Warns of each of their changes that cannot
+ * be kept. `sees_deploys` says that the history shows this key which change is the deploy's. Prints no error. */
+enum err deploy_find_kept(const struct deploy *deploy, bool sees_deploys, struct omap *kept);

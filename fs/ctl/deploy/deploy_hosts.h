@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Names the hosts of a deploy to the user. Each function shows machine.fleet as the last poll has left it.
+ */
+#pragma once
+
+#include "fs/ctl/deploy/deploy_context.h"
+
+/* Adds the paths and hosts to a JSON object. */
+void deploy_add_fleet(const struct deploy *deploy, json_t *object);
+
+/* Returns the escaped name, or "-" if it is hidden. */
+const char *deploy_host_name(const struct fleet_host *host);
+
+/* Shows the result of policy_plan. */
+void deploy_print_hosts(const struct deploy *deploy);
+
+/* Names the hosts that lack the version or are not healthy, the worst first. deploy->named_count limits the names of
+ * all calls together. */
+void deploy_print_exceptions(struct deploy *deploy);
+
+/* Warns of edited hosts, and of hosts whose health a bake cannot see. */
+void deploy_warn_of_hosts(const struct deploy *deploy);
+
+/* Prints why policy_check_hosts has returned this result. */
+void deploy_print_missing(const struct deploy *deploy, enum deploy_result result);

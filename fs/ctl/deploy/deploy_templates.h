@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds mistakes in templates before a host does.
+ */
+#pragma once
+
+#include "fs/ctl/restore/restore_plan.h"
+
+/* Warns of the mistakes in the planned version that fail it on every host that renders it. */
+void deploy_warn_of_templates(const struct plan *plan);
