@@ -1,17 +1,50 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The decisions of the agent, which applies each new version of a path on its host. No function does I/O.
+ * The agent applies each new version of a path on its host, and returns to the previous version if the new one fails.
  *
- * A driver calls agent_step, carries out the returned action, and passes its result to the next call. So exactly one
- * action is under way. A zeroed result means success. A "round" handles one version, from FETCH to RELEASE.
+ * The obvious way is to copy the files and reload the service. But a version can pass its check and still kill the
+ * service. The agent can also die between two files, which leaves a mix of two versions. Nor can it simply download the
+ * previous version again: the bad one may have cut the host off from the ensemble. So the installation is a local
+ * transaction (fs/ctl/install/install.h). It first saves the files that it replaces, and it stays open until the
+ * service has been reloaded and probed. A "probe" looks at the systemd unit and runs the health check.
+ *
+ * A "round" handles one version. In this one, the host runs zxid 100, and zxid 120 crashes nginx:
+ *
+ *     state            the action                              installed    nginx has    transaction
+ *     FETCHING         download 120 into a private copy        100          100
+ *     ASSESSING        probe: healthy                          100          100
+ *     CHECKING         `nginx -t` on that copy: passes         100          100
+ *     INSTALLING       save the files, and replace them        120          100          open
+ *     RELOADING        reload the unit                         120          120          open
+ *     PROVING          probe: dead                             120          -            open
+ *     RESTORING        put the saved files back                100          -            open
+ *     RELOADING_BACK   reload the unit, which starts it        100          100          open
+ *     PROVING_BACK     probe: healthy                          100          100          open
+ *     ABORTING         close the transaction                   100          100
+ *     REPORTING        "refused 120, runs 100"                 100          100
+ *
+ * Only SIGHUP or a restart makes the agent try 120 again. If it dies during the round, the next process finds the open
+ * transaction, and begins with RESTORING. If the service was just as unhealthy before the round, the new files stay,
+ * because they may be a part of the fix. Without `installs` there is no transaction: the rollback runs `exec` with the
+ * previous version (kept.h).
+ *
+ * That was the host's own rollback, which changes nothing in the tree. A deploy's rollback (fs/ctl/deploy/deploy.h) is
+ * different: it reaches the host as one more version, which has the earlier content. A host that has that content
+ * already only confirms it. On any other host it takes an ordinary round, except that a failed reload or probe keeps
+ * the files (enum agent_rollback).
+ *
+ * The functions of this header only decide, and do no I/O. A driver calls agent_step, carries out the returned action
+ * (agent_action.h), and passes its result to the next call. So exactly one action is under way. A zeroed result means
+ * success. driver.c is the driver of `quorumctl watch`, and tests/fleet has one in virtual time. agent.c lists the
+ * invariants; agent_apply.c and agent_rollback.c have the steps of a round.
  */
 #pragma once
 
 #include "fs/ctl/agent/agent_action.h"
 #include "fs/ctl/agent/schedule.h"
 
-/* The contents of the last two commits, or 0; a rollback has no previous one.
- * They outlast the process, so that it recognises a rollback after a reboot. */
+/* The content hashes of the last two commits, or 0. After the commit of a rollback, `previous` is 0. Both outlast the
+ * process, so that the agent recognises a rollback after a reboot. */
 struct agent_commits {
     uint64_t last;
     uint64_t previous;
@@ -19,13 +52,13 @@ struct agent_commits {
 
 struct agent_config {
     struct agent_commits commits; /* of earlier processes */
-    bool installs;
+    bool installs;                /* the agent puts the files in place, in a transaction */
     bool has_check;
     bool has_exec;
     bool has_unit;
     bool has_health_check;
     bool restarts;   /* the unit gets a restart instead of a reload */
-    bool rolls_back; /* must be set with `installs` */
+    bool rolls_back; /* after a failed reload or probe; always set with `installs` */
     bool is_daemon;  /* it may start at boot, before the things that its commands need */
     bool is_once;    /* exit after the first change */
     bool has_retry;  /* the user has chosen retry_ms */
@@ -35,49 +68,82 @@ struct agent_config {
     uint64_t health_interval_ms;
 };
 
-/*  STARTING -> IDLE <-> MONITORING
- *               |
- *               |  .-> CONFIRMING -> REPORTING
- *           FETCHING -> [RESETTING] -> ASSESSING -> PREPARING -> CHECKING -> [COMPARING]
- *                                                                                |
- *           RELOADING <- [REINSTALLING] <- [RECHECKING] <- INSTALLING <- AWAITING_UNIT
- *               |   \______________\_____________\____________\___
- *            PROVING ---------------------------------------------+ failure
- *               |                                                 v
- *          COMMITTING     RESTORING -> CLEANING -> PREPARING_BACK -> RELOADING_BACK -> PROVING_BACK
- *               |                                                                          |
- *           REPORTING <--------------------------------------------------------------- ABORTING
- *               |
- *           RELEASING -> IDLE or ENDED
+/* A round goes through these rows from the top, and skips each state that has nothing to do.
  *
- * A round skips the states that have nothing to do. A failure before INSTALLING leads to CLEANING. */
+ *   no round      STARTING -> IDLE <-> MONITORING
+ *   1. fetch      FETCHING -> ASSESSING, or RESETTING after an earlier try, or CONFIRMING and then row 5
+ *   2. check      PREPARING -> CHECKING -> COMPARING -> AWAITING_UNIT
+ *   3. apply      INSTALLING -> RECHECKING -> REINSTALLING -> RELOADING -> PROVING -> COMMITTING, and then row 5
+ *   4. roll back  RESTORING -> CLEANING -> PREPARING_BACK -> RELOADING_BACK -> PROVING_BACK -> ABORTING
+ *   5. end        REPORTING -> RELEASING -> IDLE or ENDED
+ *
+ * A failure leads to row 4: to RESTORING if a transaction is open, and otherwise to CLEANING. The three states with BACK
+ * follow only if the service may have loaded the failed version. A state lasts as long as its action. */
 enum agent_state {
-    AGENT_STARTING, /* Nothing is known of the host. An earlier process may have left its transaction open. */
-    AGENT_IDLE, /* No round is under way. A transaction is open only between two tries of a version. */
-    AGENT_MONITORING, /* The same, during the routine probe. */
-    AGENT_FETCHING,   /* A round has begun, and has no version yet. */
-    AGENT_CONFIRMING, /* The host runs this version already. The report may end a bake, so it waits for a probe. */
-    AGENT_RESETTING, /* The files of an earlier try are in place, and must go first. */
-    AGENT_ASSESSING, /* The host is untouched, so a probe shows its health before the change. */
-    AGENT_PREPARING, /* host.before is known, and no command has seen the version. */
-    AGENT_CHECKING,  /* The previous files are in place, and the version is untested. */
-    AGENT_COMPARING, /* The check has failed, but it has seen the previous files, which may be the cause. */
-    AGENT_AWAITING_UNIT, /* The version may be installed, but the unit may be starting or stopping. */
-    AGENT_INSTALLING,    /* The transaction opens. The host may have a mix of two versions. */
-    AGENT_RECHECKING,    /* The new files are in place, and no check has seen them there. */
-    AGENT_REINSTALLING, /* They have passed, but lack what the first check has not rendered. */
-    AGENT_RELOADING,  /* The checked files are in place, and the service may have either version. */
-    AGENT_PROVING,    /* The service has been told of them, and has not been healthy since. */
-    AGENT_COMMITTING, /* The files stay, whatever the health is. */
-    AGENT_RESTORING,  /* The round has failed, and the new files are still in place. */
-    AGENT_CLEANING, /* The previous files are in place, but the check has last compiled its tables from others. */
-    AGENT_PREPARING_BACK, /* The service may have the failed version, and `exec` lacks the previous one. */
-    AGENT_RELOADING_BACK, /* The commands have the previous version, and the service may have either. */
-    AGENT_PROVING_BACK, /* The service has been told of the previous version. The probe changes no file. */
-    AGENT_ABORTING,  /* The rollback is over, and only its transaction is still open. */
-    AGENT_REPORTING, /* The host is as the report says. */
-    AGENT_RELEASING, /* The round is over, and only its private copies are left. */
-    AGENT_ENDED,     /* exit_status is final. */
+    /* The agent knows nothing of the host yet. An earlier process may have left its transaction open. */
+    AGENT_STARTING,
+    /* No round is under way. A transaction is open only if the last round has to be tried again. */
+    AGENT_IDLE,
+    /* No round is under way, and the routine probe runs. Its result changes no file. */
+    AGENT_MONITORING,
+
+    /* A round has begun, and has no version yet. */
+    AGENT_FETCHING,
+    /* The host runs this content already, so it needs no check and no reload. The report may end a bake, so it waits
+     * for a probe. */
+    AGENT_CONFIRMING,
+    /* An earlier try has left its transaction open. The saved files must be put back before this try. */
+    AGENT_RESETTING,
+    /* The round has not touched the host, so a probe shows the service's health before the change. */
+    AGENT_ASSESSING,
+
+    /* host.before is known. No command has seen the version, and its templates are not rendered. */
+    AGENT_PREPARING,
+    /* The private copy is ready for the check. The previous files are still installed. */
+    AGENT_CHECKING,
+    /* The check has failed, but it has seen the installed files too (AGENT_VIEW_OLD), so they may be the cause. If
+     * it passes on the current version, the new one is refused. If not, RECHECKING decides. */
+    AGENT_COMPARING,
+    /* The version is ready to be installed. But a unit that is starting must not read a mix of two versions. */
+    AGENT_AWAITING_UNIT,
+
+    /* The transaction opens. The host may have a mix of two versions. */
+    AGENT_INSTALLING,
+    /* The new files are installed, and the service is not reloaded yet. The first check could not see them at their
+     * place, so it runs again. */
+    AGENT_RECHECKING,
+    /* The second check has passed. The first one had failed, so the installed version may lack files that a check
+     * writes. */
+    AGENT_REINSTALLING,
+    /* The checked files are installed. The service may have either version. */
+    AGENT_RELOADING,
+    /* The service was reloaded, or needed no reload. No probe has passed since, and a rollback is still possible. */
+    AGENT_PROVING,
+    /* The new files are to stay: the service is healthy, or the previous files would not help. The transaction is
+     * still open. */
+    AGENT_COMMITTING,
+
+    /* The round has failed or was cut short, and the transaction is open. Some or all of the new files are
+     * installed. */
+    AGENT_RESTORING,
+    /* The previous files are installed, but the check has last run on the failed version. It may have written files
+     * elsewhere, as postmap does, so it runs on the previous version again. */
+    AGENT_CLEANING,
+    /* The service may have loaded the failed version. `exec` has no private copy of the previous one yet. */
+    AGENT_PREPARING_BACK,
+    /* The files and `exec` have the previous version. The service may have either. */
+    AGENT_RELOADING_BACK,
+    /* The service was reloaded with the previous version. Its files stay, whatever the probe finds. */
+    AGENT_PROVING_BACK,
+    /* The rollback is over, and only its transaction is still open. */
+    AGENT_ABORTING,
+
+    /* `report` describes the host, and is not sent yet. */
+    AGENT_REPORTING,
+    /* The round is over, and only its private copies are left. */
+    AGENT_RELEASING,
+    /* exit_status is final. */
+    AGENT_ENDED,
 };
 
 /* The fields are those of wire.proto's ReportOp. */
@@ -89,42 +155,59 @@ struct agent_report {
     bool is_unproven; /* the host keeps this version, but has never been healthy with it */
 };
 
+/* How a round ends. */
 enum agent_outcome {
-    AGENT_OUTCOME_RECOVERY, /* the round has no version, and only cleans up after another one */
+    /* The round has no version. It only rolls back an earlier round, at the agent's start or end. */
+    AGENT_OUTCOME_RECOVERY,
+    /* The host has applied or refused the version, and reports that. */
     AGENT_OUTCOME_REPORT,
+    /* The round is complete without a report: the pinned version is reported already, or a signal may have caused
+     * the failure. */
     AGENT_OUTCOME_SILENT,
+    /* A signal, lost contact or a newer version has cut the round short. Another one follows soon. */
     AGENT_OUTCOME_REPEAT,
+    /* The host has had an error such as a full disk, or the reload gets another try. Another round follows after a
+     * pause. */
     AGENT_OUTCOME_BACK_OFF,
 };
 
-/* Why a version is a rollback. Its files stay once they have passed the check, because the others have done the harm. */
+/* Whether the version of a round takes back the one that the host runs. Such a version must pass the check like any other.
+ * But its files stay even if the reload or the probe fails: the bad version may have broken the service, and the host's
+ * own rollback would install that version again. If the host has run the files before, it may restart the unit. */
 enum agent_rollback {
+    /* The version is an ordinary change. */
     AGENT_ROLLBACK_NO,
-    AGENT_ROLLBACK_GUESSED, /* it is the host's previous content; no pin tells that to a host that was offline */
-    AGENT_ROLLBACK_MARKED, /* a pin takes back the version that the host runs */
+    /* It has the content of commits.previous. A host that was offline during a deploy's rollback finds no pin, and
+     * has only this sign. It still refuses the version if that kills the unit. */
+    AGENT_ROLLBACK_GUESSED,
+    /* A pin takes back the version that the host runs (agent_version.rollback_zxid). */
+    AGENT_ROLLBACK_MARKED,
 };
 
+/* Each round starts with a zeroed one. */
 struct agent_round {
     struct agent_version version;
     enum agent_rollback rollback;
-    bool has_restarted;
-    uint64_t ready_ms; /* the end of the wait for a young unit, or 0 */
+    bool has_restarted; /* the unit, after the reload of a rollback had failed */
+    uint64_t ready_ms;  /* the end of the wait for a unit that has only just started, or 0 */
     enum agent_outcome outcome;
     enum agent_view view;
-    int check_status;          /* of the first run */
-    int reload_status;         /* of a failure that is not rolled back */
-    enum probe unit;           /* before the installation */
-    enum series proof;         /* only SERIES_PATIENT can refuse the version */
-    uint64_t previous_content; /* the target of a rollback */
-    bool is_unchanged;
-    bool reloads_previous;
-    bool has_rolled_back; /* and the service is healthy */
+    int check_status;  /* of the first run */
+    int reload_status; /* of a failed reload whose files stay */
+    enum probe unit;   /* before the installation */
+    enum series proof; /* only SERIES_PATIENT can refuse the version */
+    bool is_unchanged; /* the host had these files already */
+
+    /* The host's own rollback. */
+    uint64_t previous_content; /* its target */
+    bool reloads_previous;     /* the service may have loaded the failed version */
+    bool has_rolled_back;      /* it is complete, and the probe has passed */
 };
 
 /* The agent's knowledge of its host. A hash is 0 if unknown. */
 struct agent_host {
     struct agent_commits commits;
-    uint64_t running_content;
+    uint64_t running_content;   /* the version that the service has loaded */
     uint64_t installed_content; /* of the last commit */
     uint64_t seen_id;           /* the version of the last report */
     uint64_t refused_id;        /* a version that is not tried again */
@@ -138,9 +221,12 @@ struct agent_host {
 
 /* When the agent applies the same version once more. */
 enum agent_again {
+    /* No probe causes another round. */
     AGENT_AGAIN_NEVER,
-    AGENT_AGAIN_STARTED, /* the unit did not run, so `exec` has not run */
-    AGENT_AGAIN_HEALTHY, /* the reload of an unhealthy service has failed */
+    /* The unit was down, so `exec` has not run. A round follows once the unit has started. */
+    AGENT_AGAIN_STARTED,
+    /* The reload of an unhealthy service has failed. A round follows once the service is healthy. */
+    AGENT_AGAIN_HEALTHY,
 };
 
 /* The driver may read all fields, and changes none. */
@@ -155,8 +241,8 @@ struct agent {
     struct agent_round round;
     struct agent_report report;
     enum agent_again again;
-    uint64_t again_ms;
-    uint64_t probe_ms;
+    uint64_t again_ms; /* when the same version is applied again, after SIGHUP or at a boot */
+    uint64_t probe_ms; /* when the next routine probe is due */
     unsigned boot_tries;
     unsigned canceled_checks; /* in a row */
     int exit_status;

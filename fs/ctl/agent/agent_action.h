@@ -23,7 +23,7 @@ enum agent_do {
     AGENT_DO_CHECK_CURRENT,
     /* Sleep until `at_ms`, and wait while the unit is starting or stopping. FAILED, TOO_EARLY; `probe`, `is_healthy`. */
     AGENT_DO_AWAIT_UNIT,
-    /* Keep a rollback copy. With `installs`, open the transaction and replace the files. FAILED, TRANSIENT;
+    /* Keep a copy for a later rollback (kept.h). With `installs`, open the transaction and replace the files. FAILED, TRANSIENT;
      * `is_unchanged`. */
     AGENT_DO_INSTALL,
     /* The same, for the files that CHECK_IN_PLACE has rendered. */
@@ -95,7 +95,8 @@ struct agent_version {
     uint64_t zxid;    /* it includes all log entries up to this one; also set for AGENT_MISSING */
     uint64_t content; /* a hash of all that the commands get; 0 if unknown */
     uint64_t id;      /* the same, but it changes when the same content is written again */
-    /* If not 0, a pin says that this version takes back all that hosts have applied after that zxid. */
+    /* For a pinned host: this version takes back all that hosts have applied after that zxid. It is the pin's mark of a
+     * rollback, or else the pinned zxid itself, as after the death of a deploy. 0 if the host is not pinned. */
     uint64_t rollback_zxid;
     bool has_history;
     bool is_pinned;
@@ -113,10 +114,9 @@ struct agent_event {
     /* The driver sets these five in every event. */
     uint64_t now_ms;
     uint64_t random;
-    bool is_stopping;     /* a signal or an error ends the agent */
-    bool has_transaction; /* one is open, possibly from an earlier process */
-    bool
-        has_new_templates; /* the prepared version has other templates or values than the last commit */
+    bool is_stopping;       /* a signal or an error ends the agent */
+    bool has_transaction;   /* one is open, possibly from an earlier process */
+    bool has_new_templates; /* other templates or values than those of the last commit */
 
     enum agent_result result;
     int status; /* the exit status of a failure */

@@ -97,8 +97,8 @@ struct agent_action step_after_committing(struct agent *agent)
     return adopt(agent, was_stopped || verdict_is_unhealthy(agent->health.verdict));
 }
 
-/* A reload keeps the process that the other version has harmed, so a rollback may need a restart. That is safe only with
- * files that the host has run. The round has waited for its splay already. */
+/* The bad version may have broken the process, which a reload does not replace. So a rollback may need a restart. That is
+ * safe only with files that the host has run. The round has waited for its splay already. */
 static bool may_restart(const struct agent *agent)
 {
     const struct agent_round *round = &agent->round;
@@ -115,7 +115,7 @@ static struct agent_action restart(struct agent *agent)
     return step_enter(agent, AGENT_RELOADING, AGENT_DO_RESTART);
 }
 
-/* A guess does not justify leaving a unit dead that has run with the other files. */
+/* A guessed rollback that has killed the unit is refused, because the guess may be wrong. */
 static bool keeps_rollback(const struct agent *agent, bool is_dead)
 {
     bool has_killed = is_dead && agent->host.before != VERDICT_DEAD;
@@ -345,7 +345,7 @@ struct agent_action step_after_resetting(struct agent *agent)
     return prepare(agent);
 }
 
-/* A retry keeps host.before, because the first try may have harmed the service. */
+/* A retry keeps host.before, because the first try may have broken the service. */
 static struct agent_action apply(struct agent *agent)
 {
     if (agent->event.has_transaction) {
@@ -399,7 +399,7 @@ static struct agent_action confirm(struct agent *agent)
     return adopt(agent, agent->report.is_unproven);
 }
 
-/* The mark of a pin does not concern a host that lags, because that host never had the change. */
+/* A pin's rollback does not concern a host that lags behind it, because that host never had the bad version. */
 static enum agent_rollback rollback_of(const struct agent *agent)
 {
     const struct agent_version *version = &agent->round.version;

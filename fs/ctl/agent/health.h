@@ -17,10 +17,15 @@ enum probe {
     PROBE_EXITED,    /* its process has ended with status 0, but systemd has not stopped it */
 };
 
+/* The health of the service, as the agent reports it. PROBE_UNDECIDED leaves it as it is. */
 enum verdict {
-    VERDICT_HEALTHY, /* also before the first probe */
+    /* The service has passed a probe, and has failed at most one health check since. Also before the first probe. */
+    VERDICT_HEALTHY,
+    /* An operator has stopped the unit. That is no failure. */
     VERDICT_STOPPED,
-    VERDICT_FAILING, /* the unit runs, but fails its health check */
+    /* The health check has failed twice in a row, or throughout the time after a reload. The unit, if any, runs. */
+    VERDICT_FAILING,
+    /* The unit has failed, crashed or exited. */
     VERDICT_DEAD,
 };
 

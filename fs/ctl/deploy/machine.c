@@ -426,7 +426,7 @@ static enum machine_state watch(struct machine *machine, const struct machine_ev
         machine->calls_roll = false;
     }
     if (bakes && !is_baked && event->synced_ms >= machine->until_ms + bake_ms + FLEET_GRACE_MS) {
-        /* The hosts take turns at failing, so the proof would never come. */
+        /* One host after the other fails, so the proof would never come. */
         machine->verdict.outcome = STAGE_UNPROVEN;
     } else if (verdict->outcome == STAGE_WAITS || (bakes && !is_baked)) {
         tell(machine, NEWS_PROGRESS);

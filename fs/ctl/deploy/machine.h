@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The decisions of a deploy (docs/using/deploying.md). The machine does no I/O and reads no clock: it returns an action,
- * and the driver answers with an event. deploy.c drives it for `quorumctl deploy`, and tests/fleet in virtual time.
+ * The decisions of a deploy. deploy.h explains the pin, and shows a rollback. The machine does no I/O and reads no
+ * clock: it returns an action, and the driver answers with an event. deploy.c drives it for `quorumctl deploy`, and
+ * tests/fleet in virtual time. machine.c lists the invariants.
  *
- * The driver first takes the deploy lock, with the operation of machine_lock_op. It
- * passes the success as the first event, and calls machine_step until the action is DO_EXIT.
+ * The driver first takes the deploy lock, with the operation of machine_lock_op. It passes the success as the first
+ * event, and calls machine_step until the action is DO_EXIT.
  */
 #pragma once
 
@@ -14,36 +15,55 @@
  * complete the rollback that its hosts have begun. */
 #define MACHINE_CONTACT_MS 60000u
 
-/*   LOCKING -> SURVEYING -----> SETTLING -> CHANGING -> RELEASING <-> WATCHING -> COMMITTING -> ENDED
- *                  |               ^                        |            |            |
- *                  v               |                        '------------+------------'
- *              CLEARING ------> REBASING <------ ROLLING_BACK <----------' failure
- *                                  |
- *                                  '-> RETURNING -> UNPINNING -> ENDED     after a failure, or for --abort
+/*   a deploy       LOCKING -> SURVEYING -> SETTLING -> CHANGING -> RELEASING <-> WATCHING -> COMMITTING -> ENDED
+ *   its failure    RELEASING, WATCHING or COMMITTING -> ROLLING_BACK -> REBASING -> RETURNING -> UNPINNING -> ENDED
+ *   a dead one     SURVEYING -> CLEARING -> REBASING -> SETTLING, and on with the new deploy
+ *   --abort        SURVEYING -> CLEARING -> REBASING -> RETURNING -> UNPINNING -> ENDED
  *
- * A lost session leads from any state through RESUMING, and a lost lock through INQUIRING to ENDED.
+ * A failure before the change leads to UNPINNING. If an untested change cannot be taken out of the tree, the pin stays,
+ * and ENDED follows at once. A lost session leads from any state through RESUMING, and a lost lock through
+ * INQUIRING to ENDED. Each state has one action, which `actions` in machine.c lists.
  */
 enum machine_state {
-    MACHINE_LOCKING, /* The driver is taking the lock. Nothing has changed. */
-    /* The deploy has the lock. It does not know yet whether the pin is its own or that of an unfinished deploy. */
+    /* The driver is taking the lock. Nothing has changed. */
+    MACHINE_LOCKING,
+    /* The deploy has the lock. It does not know yet whether the pin is new, or was left by an unfinished deploy. */
     MACHINE_SURVEYING,
-    MACHINE_CLEARING, /* The path may have the change of an unfinished deploy, which the pin keeps from the hosts. */
-    MACHINE_REBASING, /* The path is restored, and the pin still names the older state. */
-    MACHINE_SETTLING, /* All hosts are pinned, and some may be at work on an earlier change. */
-    MACHINE_CHANGING, /* All hosts are pinned, and the transaction may have been applied. */
-    /* The path has the change. The pin does not show the stage, its bake or the roll call yet. */
+    /* The path may have the change of an unfinished deploy, which the pin keeps from the hosts. That is an earlier
+     * deploy, or this one if it has lost contact in CHANGING. */
+    MACHINE_CLEARING,
+    /* The path is restored, but the pin still names the older zxid, and may still admit the hosts of a failed stage.
+     * It moves to the restored state, gets the mark of a rollback, and admits nobody. If the history has dropped the
+     * version to restore, the pin stays at its zxid. */
+    MACHINE_REBASING,
+    /* The pin admits nobody. Some hosts may still be applying an earlier change, whose result must not count for
+     * this one. */
+    MACHINE_SETTLING,
+    /* The pin admits nobody, and the transaction with the new version may have been applied. */
+    MACHINE_CHANGING,
+    /* The path has the change. The pin does not show the next step yet: a stage, its bake, or the roll call that
+     * asks each host for a fresh report after the bake. */
     MACHINE_RELEASING,
-    MACHINE_WATCHING, /* The pin admits the hosts of the stage, which has neither passed nor failed. */
-    MACHINE_COMMITTING, /* The last stage has passed. Until the pin is gone, the end of the session still rolls back. */
-    MACHINE_ROLLING_BACK, /* The deploy has failed, and the path still has its change. */
-    MACHINE_RETURNING, /* The pin names the restored state and marks it as a rollback. Some hosts may lack it. */
-    MACHINE_UNPINNING, /* The path has no untested change, so the pin may go. */
-    MACHINE_RESUMING,  /* The session may have ended, so the lock must pass to the present one. */
-    MACHINE_INQUIRING, /* The lock is lost, and the deploy changes nothing more. */
-    MACHINE_ENDED,     /* `result` is final. A pin is left if `lock_zxid` is not 0. */
+    /* The pin admits the hosts of the stage, which has neither passed nor failed. */
+    MACHINE_WATCHING,
+    /* The last stage has passed. Until the pin is gone, the end of the session still rolls the hosts back. */
+    MACHINE_COMMITTING,
+    /* The deploy has failed. The path still has its change, and the pin still admits the hosts of the stage. */
+    MACHINE_ROLLING_BACK,
+    /* The pin names the restored state, and marks it as a rollback. Some hosts may not have reported on it yet. */
+    MACHINE_RETURNING,
+    /* The pin keeps no untested change from any host, so it may go. */
+    MACHINE_UNPINNING,
+    /* The session may have ended, so the lock must pass to the present one. The state `resumed` follows. */
+    MACHINE_RESUMING,
+    /* The lock is lost, and the deploy changes nothing more. It only finds out who has ended it. */
+    MACHINE_INQUIRING,
+    /* `result` is final. A pin is left if `lock_zxid` is not 0. */
+    MACHINE_ENDED,
 };
 
-/* Each transaction has `lock_zxid` and `state_zxid` as its conditions, and the driver describes it in fleet.change. */
+/* DO_CHANGE, DO_ROLL_BACK and DO_CLEAR are transactions. Each fails unless the deploy still has the lock of `lock_zxid`,
+ * and the path is unchanged since `state_zxid`. The driver then describes the transaction in fleet.change. */
 enum deploy_action {
     /* Wait for the leader, then read all hosts, and then whether the path has changed after state_zxid. */
     DO_POLL,
@@ -100,21 +120,21 @@ struct machine {
     void *arg;
 
     enum machine_state state;
-    enum machine_state resumed; /* the state after RESUMING */
-    enum deploy_result result;  /* so far */
-    enum deploy_result rollback_result;
-    enum deploy_result sent_result; /* of a commit that may have arrived; else DEPLOY_FAILED */
-    enum err err;                   /* of the last event */
-    ProtobufCBinaryData aborted_by; /* points into the table; may be empty */
+    enum machine_state resumed;         /* the state after RESUMING */
+    enum deploy_result result;          /* so far */
+    enum deploy_result rollback_result; /* how the hosts have taken the rollback */
+    enum deploy_result sent_result;     /* of a commit that may have arrived; else DEPLOY_FAILED */
+    enum err err;                       /* of the last event */
+    ProtobufCBinaryData aborted_by;     /* points into the table; may be empty */
 
-    uint64_t lock_zxid; /* 0 while the deploy has no pin */
-    uint64_t base_zxid; /* the last good version */
+    uint64_t lock_zxid; /* the entry that has given the deploy its lock; 0 while it has none */
+    uint64_t base_zxid; /* the last good version, which the pin names */
     /* The path is as the deploy has left it, unless it has changed after this entry. The driver moves it past changes
      * that do not matter, such as those of excluded names. */
     uint64_t state_zxid;
-    uint64_t change_zxid; /* the deploy's transaction, or 0 */
-    uint64_t rollback_zxid;
-    uint64_t restored_zxid; /* the state that the last rollback has brought back, or 0 */
+    uint64_t change_zxid;   /* the deploy's transaction, or 0 */
+    uint64_t rollback_zxid; /* the transaction that has restored the path, or 0 */
+    uint64_t restored_zxid; /* the version that it has brought back, or 0; the pin's mark */
     bool is_untested; /* the path might have a version that only the pin keeps from the hosts */
     uint32_t clear_count;
 

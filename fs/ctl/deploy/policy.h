@@ -6,19 +6,20 @@
 
 #include "fs/ctl/deploy/fleet.h"
 
+/* The results after DEPLOY_PARTIAL are failures. */
 enum deploy_result {
-    DEPLOY_DONE,
-    DEPLOY_PARTIAL, /* kept, although more hosts lack it than the user tolerates */
-    DEPLOY_REFUSED,
-    DEPLOY_INCOMPLETE,
-    DEPLOY_TOO_FEW, /* --require is not met */
-    DEPLOY_NO_HOSTS,
-    DEPLOY_NO_CANARY,  /* a pattern matches no online host */
-    DEPLOY_CUT_OFF,    /* the session has ended, and the stage with it */
-    DEPLOY_SUPERSEDED, /* somebody else has changed the path, or has taken the lock */
-    DEPLOY_ABORTED,
-    DEPLOY_INTERRUPTED,
-    DEPLOY_FAILED,
+    DEPLOY_DONE,        /* the change is kept; also "no failure so far" */
+    DEPLOY_PARTIAL,     /* it is kept, although more hosts lack it than the user tolerates */
+    DEPLOY_REFUSED,     /* a check, a reload or a service has failed on hosts */
+    DEPLOY_INCOMPLETE,  /* too few hosts have answered, or the wait for the lock is over */
+    DEPLOY_TOO_FEW,     /* --require is not met */
+    DEPLOY_NO_HOSTS,    /* no online host watches the path */
+    DEPLOY_NO_CANARY,   /* a pattern matches no online host */
+    DEPLOY_CUT_OFF,     /* the session has ended, and the stage with it */
+    DEPLOY_SUPERSEDED,  /* somebody else has changed the path, or has taken the lock */
+    DEPLOY_ABORTED,     /* somebody else has run --abort */
+    DEPLOY_INTERRUPTED, /* by a signal */
+    DEPLOY_FAILED,      /* any other error */
 };
 
 /* The options that decide how a change spreads. */

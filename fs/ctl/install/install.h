@@ -3,7 +3,7 @@
  * Puts a private copy in its place on the host, as a transaction that survives a crash.
  *
  *     closed --install_begin--> open --install_commit--------------> closed, with the new files
- *                                 \----install_rollback, install_abort--> closed, with the former files
+ *                                 \--install_roll_back, install_abort--> closed, with the former files
  *
  * The functions block, and any one thread may call them. On failure they return false, and set `error` and `failed`.
  */
