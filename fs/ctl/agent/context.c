@@ -89,10 +89,11 @@ enum agent_result context_run(struct context *context, const char *step, const c
     struct shell *shell = &context->shell;
     struct buffer note = {0};
 
-    rollback_service_offer(context->options->may_roll_back && !context->rolls_back, &note);
+    rollback_service_offer(context->options->may_roll_back && !context->is_rollback_service, &note);
     int status =
         shell_run(shell, command, /* captures */ context->has_history || context->secrets != NULL);
-    context->rolls_back = rollback_service_has_accepted(&note) || context->rolls_back;
+    context->is_rollback_service =
+        rollback_service_has_accepted(&note) || context->is_rollback_service;
     if (status == SHELL_NOT_RUN) {
         return context_fail(context, AGENT_TRANSIENT, "cannot start /bin/sh: %s",
                             strerror(shell->start_errno));

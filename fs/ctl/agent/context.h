@@ -19,7 +19,8 @@ struct context {
     /* Each secret of the host's values that this process has seen, as in mask.h; NULL without that file. */
     struct omap *secrets;
     bool has_history; /* the path had one at the last query, so the agent reports */
-    bool rolls_back;  /* a command has run `rollout wait --undo` (rollback_service.h) */
+    /* A command has run `rollout wait --undo` (fs/ctl/watch/rollback_service.h). */
+    bool is_rollback_service;
 
     /* Why the last action has failed. */
     const char *step; /* such as "the check"; NULL if no command has failed */

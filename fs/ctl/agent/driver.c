@@ -344,7 +344,7 @@ static void release(struct driver *driver)
     checker_release(&driver->checker);
     plan_poll(driver);
     /* An agent that has just turned out to be exempt from its pin needs a round for the newest version. */
-    if (driver->context.rolls_back && driver->source.pinned_zxid != 0) {
+    if (driver->context.is_rollback_service && driver->source.pinned_zxid != 0) {
         note_change(driver->context.watching, driver->source.asked_zxid);
     }
 }

@@ -31,7 +31,7 @@ static void take_rollout(struct source *source, const Wire__Answer *answer)
         answer->n_reports != 0 ? answer->reports[answer->n_reports - 1] : NULL;
 
     source->asked_zxid = answer->zxid;
-    source->pinned_zxid = source->context->rolls_back ? 0 : answer->allowed_zxid;
+    source->pinned_zxid = source->context->is_rollback_service ? 0 : answer->allowed_zxid;
     source->pin_change_zxid = answer->n_rollouts != 0 ? answer->rollouts[0]->pin_change_zxid : 0;
     bool shows_pin =
         answer->n_rollouts != 0 && answer->rollouts[0]->only_zxid == answer->allowed_zxid;
@@ -79,7 +79,7 @@ static enum err ask_hops(struct source *source)
 
     for (const char *hop = NULL;
          err == ERR_OK && source->context->ctl->feature_level >= FEATURE_HISTORY &&
-         !source->context->rolls_back &&
+         !source->context->is_rollback_service &&
          (hop = watching_next_hop(source->context->watching, hop)) != NULL;) {
         Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT_PATH(hop, strlen(hop)),
                                        .host = wire_text(host));

@@ -82,7 +82,7 @@ static void compose(struct status *status, struct agent_report result)
                                    .exit_status = result.exit_status,
                                    .pinned = has_details && status->is_pinned,
                                    .shallow = has_details && !context->ctl->given['r'],
-                                   .rolls_back = has_details && context->rolls_back};
+                                   .rolls_back = has_details && context->is_rollback_service};
     status->has_reported = context->has_history;
 }
 

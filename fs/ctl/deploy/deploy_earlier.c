@@ -3,11 +3,11 @@
  * Finds out what an unfinished deploy has changed, and what others have changed since.
  *
  * A deploy's transaction fails if the path has changed since the pinned state. So it is the first entry after that state
- * that concerns more than excluded names, or it was never applied. An entry of somebody else is kept, unless it touches what is rolled back: it might then contain
- * untested data.
+ * that concerns more than excluded names, or it was never applied. An entry of somebody else is kept, unless it touches a
+ * path that the rollback restores: it might then contain untested data.
  *
- * Invariant: an entry is kept or rolled back as a whole, and no kept entry touches what a rolled back one has changed, in
- * whichever order they came. Otherwise hosts could get half a transaction, or a renamed file could lose both its names.
+ * Invariant: an entry is kept or rolled back as a whole, and no kept entry touches a path that the rollback restores, in
+ * whichever order the entries came. Otherwise hosts could get half a transaction, or a renamed file could lose both names.
  */
 #include "fs/ctl/deploy/deploy_earlier.h"
 
@@ -24,8 +24,8 @@ struct entry {
     bool is_rolled_back;
 };
 
-/* The paths of the rolled back entries. */
-struct rolled_back {
+/* The paths that the rollback restores. */
+struct rollback {
     struct omap *paths;   /* with their ancestors */
     struct omap *renamed; /* both names of each rename; everything below them has changed too */
 };
@@ -50,7 +50,7 @@ static bool ends_at_name(ProtobufCBinaryData path, size_t len)
     return len == path.len || path.data[len] == '/';
 }
 
-static enum err roll_back_entry(struct entry *entry, const struct rolled_back *rolled_back)
+static enum err add_entry(struct entry *entry, const struct rollback *rollback)
 {
     ProtobufCBinaryData path;
     enum err err = ERR_OK;
@@ -61,11 +61,11 @@ static enum err roll_back_entry(struct entry *entry, const struct rolled_back *r
             continue;
         }
         if (entry->changes[i / 2].logged->kind == WIRE__EVENT_KIND__EVENT_RENAMED) {
-            err = omap_put(rolled_back->renamed, path.data, path.len, "", 0);
+            err = omap_put(rollback->renamed, path.data, path.len, "", 0);
         }
         for (size_t len = 1; err == ERR_OK && len <= path.len; len++) {
-            err = ends_at_name(path, len) ? omap_put(rolled_back->paths, path.data, len, "", 0)
-                                          : ERR_OK;
+            err =
+                ends_at_name(path, len) ? omap_put(rollback->paths, path.data, len, "", 0) : ERR_OK;
         }
     }
     return err;
@@ -83,22 +83,22 @@ static enum err keep_entry(const struct entry *entry, struct omap *kept)
 }
 
 /* The deploy's path itself is always restored. */
-static bool has_path(const struct rolled_back *rolled_back, ProtobufCBinaryData path)
+static bool has_path(const struct rollback *rollback, ProtobufCBinaryData path)
 {
     for (size_t len = 0; len < path.len; len++) {
-        if (ends_at_name(path, len) && omap_get(rolled_back->renamed, path.data, len) != NULL) {
+        if (ends_at_name(path, len) && omap_get(rollback->renamed, path.data, len) != NULL) {
             return true;
         }
     }
-    return path.len == 0 || omap_get(rolled_back->paths, path.data, path.len) != NULL;
+    return path.len == 0 || omap_get(rollback->paths, path.data, path.len) != NULL;
 }
 
-static bool touches(const struct entry *entry, const struct rolled_back *rolled_back)
+static bool touches(const struct entry *entry, const struct rollback *rollback)
 {
     ProtobufCBinaryData path;
 
     for (size_t i = 0; i < 2 * entry->count; i++) {
-        if (path_at(entry, i, &path) && has_path(rolled_back, path)) {
+        if (path_at(entry, i, &path) && has_path(rollback, path)) {
             return true;
         }
     }
@@ -124,11 +124,10 @@ static bool is_excluded(const struct deploy *deploy, const struct entry *entry)
     return true;
 }
 
-/* Rolls back the entry that might be the deploy. Below FEATURE_DEPLOY_WRITERS, a key for one directory cannot tell
+/* Adds the entry that might be the deploy. Below FEATURE_DEPLOY_WRITERS, a key for one directory cannot tell
  * whether another key has deployed. */
-static enum err roll_back_deploy(const struct deploy *deploy, bool sees_deploys,
-                                 struct entry *entries, size_t count,
-                                 const struct rolled_back *rolled_back)
+static enum err add_deploy(const struct deploy *deploy, bool sees_deploys, struct entry *entries,
+                           size_t count, const struct rollback *rollback)
 {
     for (struct entry *entry = entries; entry < entries + count; entry++) {
         ProtobufCBinaryData writer = entry->changes[0].logged->writer;
@@ -138,28 +137,28 @@ static enum err roll_back_deploy(const struct deploy *deploy, bool sees_deploys,
             warn(deploy, entry, "which this key cannot tell from an unfinished deploy");
         }
         if (is_in_doubt || rollout_is_by(writer, DEPLOY_PROGRAM)) {
-            return roll_back_entry(entry, rolled_back);
+            return add_entry(entry, rollback);
         }
     }
     return ERR_OK;
 }
 
-/* Rolls back entries until the invariant holds. Each pass but the last rolls back at least one. */
-static enum err roll_back_touching(const struct deploy *deploy, struct entry *entries, size_t count,
-                                   const struct rolled_back *rolled_back)
+/* Adds entries until the invariant holds. Each pass but the last adds at least one. */
+static enum err add_touching(const struct deploy *deploy, struct entry *entries, size_t count,
+                             const struct rollback *rollback)
 {
     enum err err = ERR_OK;
 
     for (bool has_grown = true; err == ERR_OK && has_grown;) {
         has_grown = false;
         for (struct entry *entry = entries; err == ERR_OK && entry < entries + count; entry++) {
-            if (entry->is_rolled_back || !touches(entry, rolled_back)) {
+            if (entry->is_rolled_back || !touches(entry, rollback)) {
                 continue;
             }
             if (!rollout_is_by(entry->changes[0].logged->writer, ROLLOUT_ROLLBACK_PROGRAM)) {
                 warn(deploy, entry, "which shares files with an unfinished deploy");
             }
-            err = roll_back_entry(entry, rolled_back);
+            err = add_entry(entry, rollback);
             has_grown = true;
         }
     }
@@ -184,27 +183,27 @@ static size_t group(const struct journal *journal, size_t count, struct entry *o
 enum err deploy_find_kept(const struct deploy *deploy, bool sees_deploys, struct omap *kept)
 {
     struct journal journal = {.ctl = deploy->ctl, .scope = (const char *)deploy->ctl->path.data};
-    const struct rolled_back rolled_back = {.paths = omap_new(), .renamed = omap_new()};
+    const struct rollback rollback = {.paths = omap_new(), .renamed = omap_new()};
     size_t count = 0;
     enum err err = journal_read_since(&journal, deploy->machine.base_zxid, &count);
     struct entry *entries = calloc(count + 1, sizeof *entries);
 
-    if (entries == NULL || rolled_back.paths == NULL || rolled_back.renamed == NULL) {
+    if (entries == NULL || rollback.paths == NULL || rollback.renamed == NULL) {
         err = ERR_MEMORY;
     }
     if (err == ERR_OK && count != 0) {
         count = group(&journal, count, entries);
-        err = roll_back_deploy(deploy, sees_deploys, entries, count, &rolled_back);
+        err = add_deploy(deploy, sees_deploys, entries, count, &rollback);
     }
     if (err == ERR_OK) {
-        err = roll_back_touching(deploy, entries, count, &rolled_back);
+        err = add_touching(deploy, entries, count, &rollback);
     }
     for (size_t i = 0; err == ERR_OK && i < count; i++) {
         err = entries[i].is_rolled_back ? ERR_OK : keep_entry(&entries[i], kept);
     }
     free(entries);
-    omap_free(rolled_back.renamed);
-    omap_free(rolled_back.paths);
+    omap_free(rollback.renamed);
+    omap_free(rollback.paths);
     journal_done(&journal);
     return err;
 }

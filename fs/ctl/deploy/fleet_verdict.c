@@ -222,19 +222,20 @@ static void check_proof(const struct fleet *fleet, const struct tally *all, bool
     bool is_watched =
         all->reached + all->counts[STANDING_OUTSIDE] + all->counts[STANDING_ABSENT] != 0;
     bool has_fault = all->counts[STANDING_REFUSED] + all->counts[STANDING_UNHEALTHY] != 0;
-    bool is_unharmed = !is_canary_stage && verdict->score.failed == 0;
+    bool has_no_failure = !is_canary_stage && verdict->score.failed == 0;
     /* An excused host has taken the place of one that the change might heal. */
     bool has_hope =
         all->has_witness_outside || (all->lost_early != 0 && all->healed != 0 && !has_fault);
     /* If no service runs, the checks of the stopped hosts are all the proof that there can be. */
-    bool is_checked = is_unharmed && !has_hope && all->counts[STANDING_STOPPED] != 0 && !has_fault;
+    bool is_checked =
+        has_no_failure && !has_hope && all->counts[STANDING_STOPPED] != 0 && !has_fault;
 
     verdict->has_fault = has_fault && all->counts[STANDING_HEALTHY] == 0;
     if (all->counts[STANDING_HEALTHY] != 0) {
         verdict->proven_ms = all->healthy_ms;
     } else if (is_watched && !is_checked) {
         verdict->outcome = STAGE_UNPROVEN;
-        verdict->may_grow = is_unharmed && has_hope;
+        verdict->may_grow = has_no_failure && has_hope;
     }
     check_paths(fleet, is_canary_stage, verdict);
 }
