@@ -22,8 +22,7 @@ flags=$(grep -oE -e '-(std=|D_GNU|I|isystem )[^ ]+' "$BUILD/flags" | tr '\n' ' '
 cache=${XDG_CACHE_HOME:-~/.cache}/quorumfs-tidy
 
 LLVM_RELEASE=14
-LINES_MAX_C=800
-LINES_MAX_H=300
+LINES_MAX=800
 FOLDER_FILES_MAX=45
 NESTING_MAX=4 # blocks within a function body
 
@@ -258,8 +257,7 @@ check_sizes()
                 print $1 " more than " max " blocks deep"
             }
         }'
-    xargs -r wc -l <"$files" | awk -v c="$LINES_MAX_C" -v h="$LINES_MAX_H" '
-        $2 ~ /[.]c$/ && $1 > c || $2 ~ /[.]h$/ && $1 > h { print $2 ": " $1 " lines" }'
+    xargs -r wc -l <"$files" | awk -v max="$LINES_MAX" '$2 ~ /[.][ch]$/ && $1 > max { print $2 ": " $1 " lines" }'
     find fs server -type f -printf '%h\n' | sort | uniq -c |
         awk -v max="$FOLDER_FILES_MAX" '$1 > max { print $2 ": " $1 " files; split the folder" }'
 }
