@@ -121,6 +121,23 @@ version()
     prints 440 stat -c %a web1/conf
 }
 
+# bats test_tags=large
+@test "a secret closes another user's template and keeps its ACL, also for root without CAP_FOWNER" {
+    needs_root
+    own_values 'password = hunter2'
+    version conf.qtmpl '{{ password }}'
+    chown 12:34 "$T/new/conf.qtmpl"
+    setfacl -m u:56:rw "$T/new/conf.qtmpl"
+    q put -r --delete "$T/new" /config/app
+    settle web1 "values = $T/values"
+    AS='setpriv --bounding-set -fowner' settle web2 "values = $T/values"
+    for host in web1 web2; do
+        prints hunter2 cat "$host/conf"
+        prints '660 12:34' stat -c '%a %u:%g' "$host/conf"
+        prints $'user::rw-\nuser:56:rw-\ngroup::r--\nmask::rw-\nother::---' getfacl -cn "$host/conf"
+    done
+}
+
 @test "a reload rotates a secret, a bad one is rolled back with its table, and no report or log has either" {
     own_values 'password = first-secret'
     version conf.qtmpl 'pass {{ password }}'

@@ -45,18 +45,19 @@ static bool refuse(struct buffer *problem, const char *file, const char *text)
     return is_ok(values_refuse(problem, file, 0, "%s", text));
 }
 
-/* Sets `out` to the content of a regular file, but stops after more than bytes_max. */
+/* Sets `out` to the content of a regular file, but stops after more than bytes_max. The file's offset stays at 0. One call
+ * is usually enough, because it asks for a byte more than the file has. */
 static bool read_file(int fd, const struct stat *status, size_t bytes_max, struct buffer *out)
 {
     size_t block = MIN((size_t)status->st_size, bytes_max) + 1;
-    ssize_t len = 1;
+    ssize_t len = 0;
 
     buffer_clear(out);
-    while (len > 0 && out->len <= bytes_max) {
+    do {
         uint8_t *room = buffer_reserve(out, block);
-        len = room != NULL ? read(fd, room, block) : -1;
+        len = room != NULL ? pread(fd, room, block, (off_t)out->len) : -1;
         out->len += len > 0 ? (size_t)len : 0;
-    }
+    } while (len > 0 && out->len != (size_t)status->st_size && out->len <= bytes_max);
     return len >= 0;
 }
 
@@ -233,8 +234,18 @@ static int open_template(int root, const char *path, uint32_t *lent)
 
 static bool overwrite(int fd, const struct buffer *old, const struct buffer *new)
 {
-    return lseek(fd, 0, SEEK_SET) == 0 && disk_write_all(fd, new->data, new->len) == 0 &&
+    return disk_write_all(fd, new->data, new->len) == 0 &&
            (new->len >= old->len || ftruncate(fd, (off_t) new->len) == 0);
+}
+
+/* Removes bits of the owner or of others. They are not the mask of an ACL, so one chmod changes nothing else. Only root
+ * without CAP_FOWNER needs more: it must own the file for that time. */
+static bool remove_bits(int root, const char *path, int fd, mode_t mode, uint32_t removed)
+{
+    if (removed == 0 || fchmod(fd, mode & ALLPERMS & ~removed) == 0) {
+        return true;
+    }
+    return errno == EPERM && change_mode(root, path, 0, removed);
 }
 
 static bool render_one(struct work *work, const char *result)
@@ -252,13 +263,14 @@ static bool render_one(struct work *work, const char *result)
         return disk_close(fd, false);
     }
     add_source(work, path, &status);
-    if (!disk_close(fd, make_result(work, path, result, &has_secret) &&
-                            overwrite(fd, &work->text, &work->result))) {
-        return false;
+    if (!make_result(work, path, result, &has_secret)) {
+        return disk_close(fd, false);
     }
+    /* The file is closed to others before it gets a secret. */
     removed |= has_secret ? status.st_mode & S_IRWXO : 0;
-    return (removed == 0 || change_mode(root, path, 0, removed)) &&
-           renameat(root, path + 1, root, result + 1) == 0;
+    bool is_written = remove_bits(root, path, fd, status.st_mode, removed) &&
+                      overwrite(fd, &work->text, &work->result);
+    return disk_close(fd, is_written) && renameat(root, path + 1, root, result + 1) == 0;
 }
 
 /* ---- the copy ---- */
