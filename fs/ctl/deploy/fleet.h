@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The hosts of a deploy: how each was before, how it is now, which hosts a stage takes, and whether the stage passes
- * (docs/reference/deploys.md, "When a deploy rolls back"). No function here does I/O or reads a clock.
+ * (docs/reference/deploys.md, "When a deploy rolls back"). A "look" takes the reports of one poll, and gives each host its
+ * standing. No function here does I/O or reads a clock.
  */
 #pragma once
 
@@ -14,30 +15,31 @@
  * and pass its health check. */
 #define FLEET_GRACE_MS 30000u
 
+/* The state of a host in a deploy. The order matters: from STANDING_PENDING on, a stage has reached the host. */
 enum standing {
     STANDING_IGNORED, /* the rollback service, a replaced host, or a shallow watch above the path */
-    STANDING_ABSENT,  /* away since before its stage */
+    STANDING_ABSENT,  /* offline since before its stage */
     STANDING_OUTSIDE, /* its stage has not begun */
     STANDING_PENDING, /* has not answered yet */
-    STANDING_HEALTHY,
+    STANDING_HEALTHY, /* runs the new version, and its service is healthy */
     STANDING_STOPPED, /* has the files, but its service is stopped */
-    STANDING_LEFT,    /* has left in order */
-    /* The remaining hosts are "not healthy". */
-    STANDING_REFUSED,
-    STANDING_UNHEALTHY,
-    STANDING_LOST,
-    STANDING_SLOW,    /* has not answered in time */
-    STANDING_SHALLOW, /* watches without -r, and will never answer */
-    STANDING_HELD,    /* another pin holds it back */
+    STANDING_LEFT,    /* has shut down cleanly */
+    /* The remaining hosts have failed. That counts against the tolerance if they were healthy before. */
+    STANDING_REFUSED,   /* its check, its reload or the probe after that has failed */
+    STANDING_UNHEALTHY, /* has the new version, but fails its health check or has crashed */
+    STANDING_LOST,      /* has died or lost its session */
+    STANDING_SLOW,      /* has not answered in time */
+    STANDING_SHALLOW,   /* watches without -r, and will never answer */
+    STANDING_HELD,      /* another pin holds it back */
     STANDINGS,
 };
 
 /* A host's service at the last look before its stage. */
 enum before {
-    BEFORE_FINE,
+    BEFORE_FINE,    /* healthy, and without an error */
     BEFORE_FAILING, /* unhealthy, or the previous version had failed there */
-    BEFORE_STOPPED,
-    BEFORE_BUSY, /* its command hangs, or it has a local error */
+    BEFORE_STOPPED, /* an operator had stopped it */
+    BEFORE_BUSY,    /* its command hangs, or it has a local error */
 };
 
 struct fleet_host {
@@ -45,7 +47,7 @@ struct fleet_host {
     size_t row; /* index in table->rows */
     enum standing standing;
     enum before before;
-    bool was_healthy;
+    bool was_healthy; /* before its stage; fleet.c has the exact rule */
     bool is_canary;
     bool has_begun;         /* it has reported since its stage began */
     bool has_tried;         /* it has applied or refused the change */
@@ -83,8 +85,8 @@ struct fleet {
     bool needs_proof;    /* false if no host was there, and the user has allowed that */
     uint64_t overdue_ms; /* without a limit: a silent host is slow if it was asked by then */
     uint64_t lock_zxid;
-    uint64_t
-        roll_call_zxid; /* a reached host is pending until it reports on this state or a later one */
+    /* A reached host is pending until it reports on this state or a later one. */
+    uint64_t roll_call_zxid;
     uint64_t mark_zxid; /* the entry that has marked the pin as a rollback, or 0 */
     struct fleet_change change;
     struct fleet_reach reach;
@@ -160,8 +162,8 @@ enum err fleet_widen(struct fleet *fleet, struct share share);
 /* ---- fleet_verdict.c ---- */
 
 enum outcome_of_stage {
-    STAGE_WAITS,
-    STAGE_PASSES,
+    STAGE_WAITS,    /* the failures are within the tolerance, but some hosts are pending */
+    STAGE_PASSES,   /* the same without pending hosts, and with proof that the change works */
     STAGE_FAILS,    /* too many hosts have failed, or a canary has */
     STAGE_UNPROVEN, /* no host is healthy on the new version, or none has tried a changed path */
 };
