@@ -12,7 +12,6 @@
 #include "common/base/logging.h"
 #include "common/base/text.h"
 #include "fs/mount/files/mapped.h"
-#include "fs/mount/files/publish.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/kernel/device.h"
 
@@ -28,6 +27,7 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
         return NULL;
     }
     *handle = (struct handle){
+        .id = ++mount->last_handle_id,
         .inode = inode,
         .flags = flags,
         .opened_ms = uv_now(mount->loop),
@@ -55,7 +55,6 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
 void handle_close(struct mount *mount, struct handle *handle)
 {
     handle->inode->dead_handles -= handle->dead ? 1 : 0;
-    publish_closed(handle);
     reader_close(mount, handle);
     DL_DELETE2(handle->inode->handles, handle, previous, next);
     DL_DELETE2(mount->handles, handle, all_previous, all_next);
@@ -163,6 +162,17 @@ bool handle_has_failed_truncation(const struct inode *inode, const struct kinode
         }
     }
     return false;
+}
+
+struct handle *handle_find_changer(const struct inode *inode, uint64_t id)
+{
+    FOR_EACH_CHANGER(inode, handle)
+    {
+        if (handle->id == id) {
+            return handle;
+        }
+    }
+    return NULL;
 }
 
 struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pid_t tid)

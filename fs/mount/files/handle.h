@@ -55,6 +55,7 @@ struct writing {
 };
 
 struct handle {
+    uint64_t id;             /* never 0, and never used again by this process */
     struct inode *inode;     /* one reference */
     struct handle *previous; /* in inode->handles */
     struct handle *next;
@@ -144,6 +145,9 @@ bool handle_is_inherited_by(const struct mount *mount, struct inode *inode, pid_
 /* True if an open file of the kinode has O_TRUNC, but its change was refused. The kernel sets the length of
  * that kinode to 0 nevertheless. */
 bool handle_has_failed_truncation(const struct inode *inode, const struct kinode *kinode);
+
+/* Returns the open file with this id if it may change the inode. Returns NULL once it is closed, and for the id 0. */
+struct handle *handle_find_changer(const struct inode *inode, uint64_t id);
 
 /* Returns a reader of the kinode `nodeid` that thread `tid` has opened, or NULL. */
 struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pid_t tid);

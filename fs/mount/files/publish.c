@@ -27,16 +27,6 @@
 /* If a program keeps a file open, the lines it appends and the permissions it sets are published after this delay. */
 #define SOON_MS 100u
 
-bool publish_is_pending(const struct inode *inode)
-{
-    return inode->publish != NULL && !patch_is_empty(&inode->publish->pending.patch);
-}
-
-bool publish_is_in_flight(const struct inode *inode)
-{
-    return inode->publish != NULL && inode->publish->in_flight;
-}
-
 uint64_t publish_progress_ms(const struct inode *inode)
 {
     const struct publish *publish = inode->publish;
@@ -401,8 +391,8 @@ void publish_require_version(struct mount *mount, struct inode *inode, const str
 {
     struct publish *publish = publish_get_or_new(mount, inode);
     if (publish != NULL) {
-        publish->pending.precondition =
-            (struct precondition){.is_set = true, .version = version, .by = handle};
+        publish->pending.precondition = (struct precondition){
+            .is_set = true, .version = version, .handle_id = handle != NULL ? handle->id : 0};
     } /* Otherwise memory ran out, and the change that follows fails. */
 }
 
@@ -410,7 +400,7 @@ void publish_overtake(struct inode *inode, const struct handle *handle)
 {
     struct publish *publish = inode->publish;
     if (publish != NULL && publish->pending.precondition.is_set &&
-        (handle == NULL || publish->pending.precondition.by != handle)) {
+        (handle == NULL || publish->pending.precondition.handle_id != handle->id)) {
         log_info("publish", "overtaken", "ino=%llu version=%u", (unsigned long long)inode->ino,
                  publish->pending.precondition.version);
         publish_forget_pending(publish, ERR_BAD_VERSION, ERR_BAD_VERSION);
@@ -427,7 +417,7 @@ void publish_abandon(const struct handle *handle)
 void publish_mark_complete(const struct handle *handle)
 {
     struct publish *publish = handle->inode->publish;
-    if (publish != NULL && publish->pending.precondition.by == handle) {
+    if (publish != NULL && publish->pending.precondition.handle_id == handle->id) {
         publish->pending.precondition.is_complete = true;
     }
 }
@@ -443,18 +433,8 @@ bool publish_is_ready(const struct inode *inode)
         return false;
     }
     const struct precondition *precondition = &publish->pending.precondition;
-    return !precondition->is_set || precondition->by == NULL || precondition->is_complete;
-}
-
-void publish_closed(const struct handle *handle)
-{
-    struct publish *publish = handle->inode->publish;
-    if (publish != NULL && publish->sent.precondition.by == handle) {
-        publish->sent.precondition.by = NULL;
-    }
-    if (publish != NULL && publish->pending.precondition.by == handle) {
-        publish->pending.precondition.by = NULL;
-    }
+    return !precondition->is_set || precondition->is_complete ||
+           handle_find_changer(inode, precondition->handle_id) == NULL;
 }
 
 /* ---- changes under a lock ----

@@ -107,10 +107,6 @@ void publish_overtake(struct inode *inode, const struct handle *handle);
 /* Drops the pending changes of this handle, unless other handles have changed the file too. */
 void publish_abandon(const struct handle *handle);
 
-/* Call when the handle is closed. From then on, no reader sees the handle's conditional changes until they are
- * committed. */
-void publish_closed(const struct handle *handle);
-
 /* Returns the node with this name if it has unpublished changes; else NULL. */
 struct inode *publish_find(const struct mount *mount, uint64_t parent, const char *name,
                            size_t name_len);

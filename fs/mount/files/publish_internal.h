@@ -17,8 +17,9 @@
 struct precondition {
     bool is_set;
     uint32_t version;
-    /* The writer's handle. NULL if the change was made by path, or if the handle has been closed. */
-    const struct handle *by;
+    /* The id of the writer's handle, or 0 if the change was made by path. Once that handle is closed, no reader sees the
+     * change until it is committed. */
+    uint64_t handle_id;
     bool is_complete; /* the writer has allowed the publish */
 };
 

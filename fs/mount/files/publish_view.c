@@ -29,7 +29,7 @@ struct layers {
 /* `viewer` is an open file, or NULL for access by path. */
 static const struct patch *visible_patch(const struct change *change, const struct handle *viewer)
 {
-    bool is_writer = viewer != NULL && change->precondition.by == viewer;
+    bool is_writer = viewer != NULL && change->precondition.handle_id == viewer->id;
     return !change->precondition.is_set || is_writer ? &change->patch : &empty_patch;
 }
 
@@ -95,20 +95,38 @@ static struct content *make_content(const struct inode *inode, struct layers lay
     return content;
 }
 
+static const struct handle *conditional_writer(const struct inode *inode,
+                                               const struct change *change)
+{
+    const struct precondition *precondition = &change->precondition;
+    return precondition->is_set ? handle_find_changer(inode, precondition->handle_id) : NULL;
+}
+
 const struct handle *publish_conditional_writer(const struct inode *inode)
 {
     const struct publish *publish = inode->publish;
     if (publish == NULL) {
         return NULL;
     }
-    return publish->pending.precondition.by != NULL ? publish->pending.precondition.by
-                                                    : publish->sent.precondition.by;
+    const struct handle *writer = conditional_writer(inode, &publish->pending);
+    return writer != NULL ? writer : conditional_writer(inode, &publish->sent);
+}
+
+bool publish_is_pending(const struct inode *inode)
+{
+    return inode->publish != NULL && !patch_is_empty(&inode->publish->pending.patch);
+}
+
+bool publish_is_in_flight(const struct inode *inode)
+{
+    return inode->publish != NULL && inode->publish->in_flight;
 }
 
 bool publish_is_in_flight_for(const struct inode *inode, const struct handle *handle)
 {
-    return publish_is_in_flight(inode) && (!inode->publish->sent.precondition.is_set ||
-                                           inode->publish->sent.precondition.by == handle);
+    return publish_is_in_flight(inode) &&
+           (!inode->publish->sent.precondition.is_set ||
+            conditional_writer(inode, &inode->publish->sent) == handle);
 }
 
 uint64_t publish_base_length(const struct inode *inode)
