@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tracks open files from OPEN or CREATE to RELEASE, and collects the facts that decide when to publish.
+ * Tracks open files from OPEN or CREATE to RELEASE, and counts the readers and writers of each kernel inode (kinode).
+ *
+ * Invariant: while a kinode has only readers, the kernel is allowed to cache its attributes only after it has accepted
+ * the length. Cached attributes must be invalidated when the file is replaced, and such an invalidation could overtake
+ * the reply that carries the length. The kernel would then ignore that reply, and cut the version at an earlier length.
+ * The length counts as accepted after two steps. First a reader requests the length. Then the same reader requests it
+ * again or closes the file.
  */
 #include "fs/mount/files/handle.h"
 
@@ -12,13 +18,79 @@
 #include "common/base/logging.h"
 #include "common/base/text.h"
 #include "fs/mount/files/mapped.h"
-#include "fs/mount/files/reader.h"
-#include "fs/mount/kernel/device.h"
+#include "fs/mount/nodes/version.h"
 
 /* A program that only reads or replaces a file is assumed to close it within this time. */
 #define SHORT_USE_MS 200u
 
 #define FLAG_EXEC 0x20 /* __FMODE_EXEC of Linux */
+
+/* ---- the kinode ---- */
+
+/* Adds `step`, which is 1 or -1, to those counts of the kinode that include the open file. */
+static void count(struct kinode *kinode, const struct handle *handle, int step)
+{
+    bool is_reader = handle->role != ROLE_TAILING_READER;
+    kinode->opens += step;
+    kinode->readers += is_reader ? step : 0;
+    kinode->nonblocking += is_reader && (handle->flags & O_NONBLOCK) != 0 ? step : 0;
+    kinode->programs += handle->role == ROLE_PROGRAM ? step : 0;
+    kinode->writers += handle_may_change(handle->flags) ? step : 0;
+    kinode->replacers += (handle->flags & O_TRUNC) != 0 ? step : 0;
+}
+
+void handle_join(struct handle *handle, struct kinode *kinode, enum role role)
+{
+    handle->nodeid = kinode->nodeid;
+    handle->role = role;
+    count(kinode, handle, 1);
+    kinode->reserved_until_ms = 0;
+}
+
+void handle_set_role(struct handle *handle, struct kinode *kinode, enum role role)
+{
+    count(kinode, handle, -1);
+    handle->role = role;
+    count(kinode, handle, 1);
+}
+
+/* If this reader has already requested the length, records that the kernel has accepted that length. Call on the
+ * reader's next request. That request proves that the kernel has processed the earlier reply. */
+static void note_length_is_known(struct kinode *kinode, const struct handle *handle)
+{
+    if (handle->role != ROLE_TAILING_READER && handle->changes_seen == kinode->changes) {
+        kinode->is_outdated = false;
+    }
+}
+
+static void leave_kinode(struct mount *mount, const struct handle *handle)
+{
+    struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
+    if (kinode == NULL) {
+        return;
+    }
+    note_length_is_known(kinode, handle);
+    count(kinode, handle, -1);
+    if (!kinode_has_only_readers(kinode)) {
+        version_end(mount, handle->inode, kinode);
+    }
+    kinode_free_if_unused(mount, handle->inode, kinode);
+}
+
+void handle_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
+                         pid_t tid)
+{
+    if (!kinode->is_outdated || kinode->readers == 0) {
+        return;
+    }
+    handle = handle != NULL ? handle : handle_find_reader(inode, kinode->nodeid, tid);
+    if (handle != NULL) {
+        note_length_is_known(kinode, handle);
+        handle->changes_seen = kinode->changes;
+    }
+}
+
+/* ---- open and close ---- */
 
 struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, pid_t tid)
 {
@@ -55,7 +127,7 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
 void handle_close(struct mount *mount, struct handle *handle)
 {
     handle->inode->dead_handles -= handle->dead ? 1 : 0;
-    reader_close(mount, handle);
+    leave_kinode(mount, handle);
     DL_DELETE2(handle->inode->handles, handle, previous, next);
     DL_DELETE2(mount->handles, handle, all_previous, all_next);
     process_close(&handle->opener);
@@ -220,172 +292,6 @@ bool handle_may_change(int flags)
 bool handle_executes(int flags)
 {
     return (flags & FLAG_EXEC) != 0;
-}
-
-/* Forgets writers that have exited. */
-static void drop_gone_writers(struct writing *writing)
-{
-    size_t kept = 0;
-    for (size_t i = 0; i < writing->count; i++) {
-        if (process_is_gone(&writing->processes[i])) {
-            process_close(&writing->processes[i]);
-        } else {
-            writing->processes[kept++] = writing->processes[i];
-        }
-    }
-    writing->count = kept;
-}
-
-static bool has_writer(const struct writing *writing, pid_t tgid)
-{
-    for (size_t i = 0; i < writing->count; i++) {
-        if (writing->processes[i].tgid == tgid) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void handle_note_write(struct handle *handle, pid_t tid)
-{
-    struct writing *writing = &handle->writing;
-    handle->unsent = UNSENT_WRITES;
-    /* Most callers are the main thread of their process, so try the tid as a pid first. This saves reading /proc. */
-    if (tid == 0 || has_writer(writing, tid)) {
-        return;
-    }
-    if (writing->count == HANDLE_WRITERS_MAX) {
-        drop_gone_writers(writing);
-    }
-    struct process writer =
-        writing->count < HANDLE_WRITERS_MAX ? process_open(tid) : (struct process){.pidfd = -1};
-    if (writer.pidfd < 0) {
-        writing->has_unknown = true;
-    } else if (has_writer(writing, writer.tgid)) {
-        process_close(&writer);
-    } else {
-        writing->processes[writing->count++] = writer;
-    }
-}
-
-void handle_note_page(struct inode *inode)
-{
-    FOR_EACH_CHANGER(inode, handle)
-    {
-        if ((handle->flags & O_ACCMODE) == O_RDWR) {
-            handle->unsent = UNSENT_WRITES;
-        }
-    }
-}
-
-/* True if this process or one of its children appears to have a copy of the handle's descriptor. /proc does not show
- * which handle a descriptor belongs to. So the function counts the writable descriptors that these processes have on
- * the file. It also counts the process's other handles on the file. If there are more descriptors than handles, one
- * descriptor is assumed to be a copy. Returns `if_unknown` if there may be one that /proc does not show. */
-static bool has_copy(const struct mount *mount, const struct handle *handle, pid_t tgid,
-                     bool if_unknown)
-{
-    const struct inode *inode = handle->inode;
-    size_t other_handles = 0;
-    FOR_EACH_CHANGER(inode, other)
-    {
-        other_handles +=
-            other != handle && handle_is_writer(other) && other->opener.tgid == tgid ? 1 : 0;
-    }
-    const struct descriptor_count count =
-        process_writers(tgid, inode_nodeid(mount, inode->ino, FACE_FILE));
-    return count.most > other_handles || (count.is_partial && if_unknown);
-}
-
-/* True if the handle is writing new content, and the process certainly has a copy of its descriptor. A false alarm
- * would let close(2) return before the publish, and the process may have inherited descriptors of other handles. So a
- * copy must also stand where this handle's last write has ended, and no other handle may look the same. */
-static bool has_certain_copy(const struct mount *mount, const struct handle *handle, pid_t tgid)
-{
-    const struct inode *inode = handle->inode;
-    const struct descriptor_filter copies = {.st_ino = inode_nodeid(mount, inode->ino, FACE_FILE),
-                                             .access_modes = ACCESS_MODE(handle->flags),
-                                             .position = handle->writing.end,
-                                             .device = device_number(mount->device)};
-    /* A script keeps a lock file or a registration open, and others must see what it says: `echo $$ >&9`. */
-    bool is_held = handle->locks != NULL || inode->attr.owner != 0;
-    if ((handle->flags & (O_TRUNC | O_EXCL)) == 0 || copies.position == 0 || is_held) {
-        return false;
-    }
-    FOR_EACH_CHANGER(inode, other)
-    {
-        if (other != handle && ACCESS_MODE(other->flags) == copies.access_modes &&
-            (other->writing.end == copies.position || (other->flags & O_ACCMODE) == O_RDWR)) {
-            return false;
-        }
-    }
-    size_t count = process_descriptors(tgid, copies);
-    /* /proc hides the descriptors of a process in execve(2). If it has no copy, RELEASE follows at once. */
-    return count != SIZE_MAX ? count > 0 : process_is_executing(tgid);
-}
-
-/* True if no process that could have inherited the descriptor still has it open. Checks the opener and its children. If
- * the FLUSH comes from another process (the "flusher"), also checks the flusher, its children, its parent and its
- * siblings. Returns `if_unknown` if that depends on what /proc does not show. */
-static bool is_last_copy_closed(const struct mount *mount, const struct handle *handle,
-                                pid_t flusher, bool if_unknown)
-{
-    pid_t opener = handle->opener.tgid;
-    if (has_copy(mount, handle, opener, !if_unknown)) {
-        return false;
-    }
-    pid_t parent = flusher == opener ? opener : process_parent(flusher);
-    return (flusher == opener || !has_copy(mount, handle, flusher, !if_unknown)) &&
-           (parent == opener || !has_copy(mount, handle, parent, !if_unknown));
-}
-
-/* True if a process other than `flusher` has written, and has not exited or closed the file since. The checks that read
- * /proc prove nothing if the process exits meanwhile. That is why the exit is checked again. */
-static bool has_other_writer(const struct mount *mount, const struct handle *handle, pid_t flusher)
-{
-    for (size_t i = 0; i < handle->writing.count; i++) {
-        const struct process *writer = &handle->writing.processes[i];
-        if (writer->tgid != flusher && !process_is_gone(writer) &&
-            !process_other_is_ending(writer->tgid) &&
-            has_copy(mount, handle, writer->tgid, false /* if_unknown */) &&
-            !process_is_gone(writer)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool handle_flush_publishes(const struct mount *mount, const struct handle *handle, pid_t tid)
-{
-    if (!handle_has_changes(handle)) {
-        return handle->has_permissions;
-    }
-    pid_t opener = handle->opener.tgid;
-    pid_t flusher = tid == opener ? tid : process_tgid(tid);
-    /* Without /proc each close may be the last. But a truncation alone must not use up the condition of the writes
-     * that follow it. */
-    bool publishes_blindly = handle->unsent == UNSENT_WRITES || !handle->is_conditional;
-    bool is_opener_gone = opener != 0 && process_is_gone(&handle->opener);
-    if (flusher == 0 || opener == 0) {
-        return publishes_blindly;
-    }
-    if (has_other_writer(mount, handle, flusher)) {
-        return false;
-    }
-    if (handle->unsent == UNSENT_WRITES &&
-        (flusher == opener || (is_opener_gone && (handle->writing.has_unknown ||
-                                                  has_writer(&handle->writing, flusher))))) {
-        return !has_certain_copy(mount, handle, flusher);
-    }
-    return !is_opener_gone && is_last_copy_closed(mount, handle, flusher, publishes_blindly);
-}
-
-bool handle_is_abandoned(const struct mount *mount, const struct handle *handle, pid_t tid)
-{
-    return (handle->unsent == UNSENT_TRUNCATION ||
-            (handle->is_conditional && handle_has_changes(handle))) &&
-           process_is_killed(tid) &&
-           is_last_copy_closed(mount, handle, process_tgid(tid), false /* if_unknown */);
 }
 
 bool handle_has_changes(const struct handle *handle)

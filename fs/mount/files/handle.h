@@ -122,6 +122,15 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
 void handle_close(struct mount *mount, struct handle *handle);
 void handle_close_all(struct mount *mount);
 
+/* Counts a new handle among the users of a kinode, until handle_close. */
+void handle_join(struct handle *handle, struct kinode *kinode, enum role role);
+/* `kinode` is the one that the handle has joined. */
+void handle_set_role(struct handle *handle, struct kinode *kinode, enum role role);
+
+/* Records a GETATTR of the kinode by thread `tid`. `handle` is the open file used, or NULL. */
+void handle_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
+                         pid_t tid);
+
 /* Sets handle->dead. */
 void handle_kill(struct handle *handle);
 

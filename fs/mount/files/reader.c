@@ -1,16 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Counts the readers and tailing readers of each kernel inode (kinode), and applies the rules that depend on them.
- *
- * Invariant: while a kinode has only readers, the kernel is allowed to cache its attributes only after it has accepted
- * the length. Cached attributes must be invalidated when the file is replaced, and such an invalidation could overtake
- * the reply that carries the length. The kernel would then ignore that reply, and cut the version at an earlier length.
- * The length counts as accepted after two steps. First a reader requests the length. Then the same reader requests it
- * again or closes the file.
+ * Gives the readers of a kernel inode (kinode) an old version, and moves them on to the current content. Both depend on
+ * this host's unpublished changes, which are part of that content.
  */
 #include "fs/mount/files/reader.h"
-
-#include <fcntl.h>
 
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/recognized.h"
@@ -34,36 +27,16 @@ bool reader_must_wait(const struct inode *inode, pid_t tid)
            !handle_is_written_by(inode, tid);
 }
 
-/* ---- open and close ---- */
-
-/* Adds `step`, which is 1 or -1, to those counts of the kinode that include the open file. */
-static void count(struct kinode *kinode, const struct handle *handle, int step)
-{
-    bool is_reader = handle->role != ROLE_TAILING_READER;
-    kinode->opens += step;
-    kinode->readers += is_reader ? step : 0;
-    kinode->nonblocking += is_reader && (handle->flags & O_NONBLOCK) != 0 ? step : 0;
-    kinode->programs += handle->role == ROLE_PROGRAM ? step : 0;
-    kinode->writers += handle_may_change(handle->flags) ? step : 0;
-    kinode->replacers += (handle->flags & O_TRUNC) != 0 ? step : 0;
-}
-
-static void set_role(struct kinode *kinode, struct handle *handle, enum role role)
-{
-    count(kinode, handle, -1);
-    handle->role = role;
-    count(kinode, handle, 1);
-}
+/* ---- open ---- */
 
 static void join(struct mount *mount, struct handle *handle, struct kinode *kinode)
 {
-    handle->nodeid = kinode->nodeid;
+    enum role role = ROLE_TAILING_READER;
     if (!handle_may_change(handle->flags) && !kinode_is_temporary(kinode->nodeid) &&
         reader_may_keep(mount, handle->inode)) {
-        handle->role = handle_executes(handle->flags) ? ROLE_PROGRAM : ROLE_READER;
+        role = handle_executes(handle->flags) ? ROLE_PROGRAM : ROLE_READER;
     }
-    count(kinode, handle, 1);
-    kinode->reserved_until_ms = 0;
+    handle_join(handle, kinode, role);
 }
 
 /* Gives the only reader of a kinode the content from before this host's change. */
@@ -124,33 +97,10 @@ void reader_adopt(struct mount *mount, struct handle *handle, struct kinode *kin
     version_adopt(mount, handle->inode, kinode);
 }
 
-/* If this reader has already requested the length, records that the kernel has accepted that length. Call on the
- * reader's next request. That request proves that the kernel has processed the earlier reply. */
-static void note_length_is_known(struct kinode *kinode, const struct handle *handle)
-{
-    if (handle->role != ROLE_TAILING_READER && handle->changes_seen == kinode->changes) {
-        kinode->is_outdated = false;
-    }
-}
-
-void reader_close(struct mount *mount, struct handle *handle)
-{
-    struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
-    if (kinode == NULL) {
-        return;
-    }
-    note_length_is_known(kinode, handle);
-    count(kinode, handle, -1);
-    if (!kinode_has_only_readers(kinode)) {
-        version_end(mount, handle->inode, kinode);
-    }
-    kinode_free_if_unused(mount, handle->inode, kinode);
-}
-
 void reader_follow(struct mount *mount, struct handle *handle)
 {
     struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
-    set_role(kinode, handle, ROLE_TAILING_READER);
+    handle_set_role(handle, kinode, ROLE_TAILING_READER);
     readers_move_on(mount, handle->inode, kinode);
 }
 
@@ -204,7 +154,7 @@ bool readers_move_on_for_lock(struct mount *mount, struct handle *locked, pid_t 
         bool may_move = kinode != NULL && !kinode_is_current(kinode) && kinode->programs == 0;
         enum file_use use = may_move ? use_by(mount, handle, locked, holder) : USE_NONE;
         if (use == USE_CODE) {
-            set_role(kinode, handle, ROLE_PROGRAM); /* New code would crash the process. */
+            handle_set_role(handle, kinode, ROLE_PROGRAM); /* New code would crash the process. */
         } else if (use == USE_DATA && handle_has_young_sharer(mount, handle)) {
             is_done = false;
         } else if (use == USE_DATA) {
@@ -215,19 +165,6 @@ bool readers_move_on_for_lock(struct mount *mount, struct handle *locked, pid_t 
 }
 
 /* ---- requests of readers ---- */
-
-void reader_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
-                         pid_t tid)
-{
-    if (!kinode->is_outdated || kinode->readers == 0) {
-        return;
-    }
-    handle = handle != NULL ? handle : handle_find_reader(inode, kinode->nodeid, tid);
-    if (handle != NULL) {
-        note_length_is_known(kinode, handle);
-        handle->changes_seen = kinode->changes;
-    }
-}
 
 void reader_note_old_read(struct mount *mount, struct handle *handle, struct kinode *kinode)
 {

@@ -37,7 +37,6 @@ enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *
 
 /* Like reader_open, for an open file inherited from the previous mount process. */
 void reader_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode);
-void reader_close(struct mount *mount, struct handle *handle);
 
 /* Turns a reader into a tailing reader. */
 void reader_follow(struct mount *mount, struct handle *handle);
@@ -52,10 +51,6 @@ void readers_keep(struct mount *mount, struct inode *inode);
  * process `holder` has opened or inherited, except its libraries. Returns false if one of them must wait, because it shares its kinode with a program that will
  * probably close the file soon. Call again after a pause in that case. */
 bool readers_move_on_for_lock(struct mount *mount, struct handle *locked, pid_t holder);
-
-/* Records a GETATTR of the kinode by thread `tid`. `handle` is the open file used, or NULL. */
-void reader_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
-                         pid_t tid);
 
 /* Records that an old version is read through `handle`. Logs that once if the version is more than a minute old. */
 void reader_note_old_read(struct mount *mount, struct handle *handle, struct kinode *kinode);

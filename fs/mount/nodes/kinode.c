@@ -5,7 +5,7 @@
  * Invariant 1: inode->nlookup[FACE_FILE] counts the lookups of all kinodes. Each additional kinode also has its own
  * count. The count of slot 0 is the total minus the counts of the additional kinodes.
  * Invariant 2: the attributes of a kinode that has only readers are invalidated only if the kernel has cached them. A
- * needless invalidation could make the kernel ignore the reply with the length (files/reader.c).
+ * needless invalidation could make the kernel ignore the reply with the length (files/handle.c).
  */
 #include "fs/mount/nodes/kinode.h"
 

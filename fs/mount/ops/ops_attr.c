@@ -262,7 +262,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         return;
     }
     if (kinode != NULL) {
-        reader_note_getattr(inode, kinode, handle, fuse_req_ctx(req)->pid);
+        handle_note_getattr(inode, kinode, handle, fuse_req_ctx(req)->pid);
     }
     if (kinode != NULL && !kinode_is_current(kinode)) {
         ops_version_getattr(req, inode, nodeid, fi);

@@ -235,12 +235,12 @@ TEST_F(a_new_length_is_cached_only_when_the_kernel_surely_has_it)
     handle_close(mount, reader);
     replace("newer");
     reader = open_at(look_up(FOR_ANYTHING), O_RDONLY);
-    reader_note_getattr(file, &file->kinode, reader, 0);
+    handle_note_getattr(file, &file->kinode, reader, 0);
     assert_false(shown_attr(mount, file, FILE_NODEID, &stat) > 0.0);
     size_t pushed = fixture_invalidations(FILE_NODEID, NULL);
     kinodes_invalidate_attr(mount, file);
     assert_int_equal(fixture_invalidations(FILE_NODEID, NULL), pushed);
-    reader_note_getattr(file, &file->kinode, reader, 0);
+    handle_note_getattr(file, &file->kinode, reader, 0);
     assert_true(shown_attr(mount, file, FILE_NODEID, &stat) > 0.0);
 }
 
