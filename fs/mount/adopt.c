@@ -12,7 +12,6 @@
 #include "fs/mount/base/handover.h"
 #include "fs/mount/changes/changes.h"
 #include "fs/mount/files/handle.h"
-#include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/mirror_copy/answers.h"
@@ -111,7 +110,7 @@ struct recovery {
 static void use_content(struct mount *mount, struct inode *inode)
 {
     versions_recover(mount, inode);
-    mapped_catch_up(mount, inode);
+    readers_catch_up(mount, inode);
 }
 
 static void content_fetched(struct fetch_waiter *waiter, enum err err)
@@ -146,7 +145,7 @@ static void resume_readers(struct mount *mount, struct inode *inode)
     versions_resume(mount, inode);
     /* Writers come first in the list, and its head links back to the last open file. */
     if (!handle_may_change(inode->handles->previous->flags)) {
-        mapped_catch_up(mount, inode);
+        readers_catch_up(mount, inode);
         recover_content(mount, inode);
     }
 }

@@ -17,8 +17,8 @@
 #include "common/base/logging.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/files/handle.h"
-#include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
+#include "fs/mount/files/reader.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lifetime.h"
@@ -232,9 +232,10 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
     }
     stale_all(mount, inode);
     if (inode->attr.data_bytes > old_bytes) {
-        mapped_tell_lengths(mount, inode);
+        readers_tell_lengths(mount, inode);
     } else {
-        mapped_catch_up(mount, inode); /* An answer may have brought the length before the event. */
+        readers_catch_up(mount,
+                         inode); /* An answer may have brought the length before the event. */
     }
     if (was_linked && inode->name != NULL) {
         /* Forget the file's recorded name, because the missed changes might have removed that hard link. */
@@ -373,7 +374,7 @@ void changes_resync(struct mount *mount, struct inode *inode, const Wire__Attr *
                               .ino = inode->ino, .attr = &state));
     content_drop(mount, inode); /* An equal mzxid proves nothing after a restore. */
     if (kinodes_have_readers(inode) && mirror_give_content(mount, inode)) {
-        mapped_catch_up(mount, inode);
+        readers_catch_up(mount, inode);
     }
 }
 

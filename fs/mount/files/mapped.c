@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns pages that the kernel writes back from mappings into pending changes, and can force that writeback.
+ * Remembers the pages that a writable mapping may change, and can make the kernel write them back.
  *
  * Invariant: inode->mapped exists while an open file can be mapped for writing. It holds a copy of every page that the
  * kernel has read. A written-back page is compared with its copy, and only the changed bytes are published. Pages that
@@ -10,11 +10,8 @@
 #include "fs/mount/files/mapped.h"
 
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include "fs/mount/files/handle.h"
-#include "fs/mount/files/pages.h"
-#include "fs/mount/files/publish.h"
 
 struct mapped {
     struct pages pages;
@@ -61,27 +58,13 @@ void mapped_note_write(struct inode *inode, uint64_t offset, const void *bytes, 
 
 /* ---- writeback ---- */
 
-struct target {
-    struct mount *mount;
-    struct inode *inode;
-};
-
-static enum err write_changed(void *arg, uint64_t offset, const void *bytes, size_t len)
+struct pages *mapped_note_writeback(struct inode *inode)
 {
-    const struct target *target = arg;
-    return publish_write(target->mount, target->inode, offset, bytes, len);
-}
-
-enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset, const void *bytes,
-                      size_t len)
-{
-    struct mapped *mapped = inode->mapped;
-    struct target target = {.mount = mount, .inode = inode};
-    if (mapped == NULL) {
-        return publish_write(mount, inode, offset, bytes, len);
+    if (inode->mapped == NULL) {
+        return NULL;
     }
-    mapped->written = true;
-    return pages_write_back(&mapped->pages, offset, bytes, len, write_changed, &target);
+    inode->mapped->written = true;
+    return &inode->mapped->pages;
 }
 
 bool mapped_is_written(const struct inode *inode)
@@ -93,32 +76,6 @@ void mapped_note_published(struct inode *inode)
 {
     if (inode->mapped != NULL) {
         inode->mapped->written = false;
-    }
-}
-
-void mapped_tell_length(struct mount *mount, struct inode *inode, struct kinode *kinode)
-{
-    kinode->told_bytes = MIN(kinode->told_bytes, publish_length(inode, NULL));
-    if (kinode->told_bytes < publish_settled_length(inode) && kinode->opens > kinode->writers &&
-        kinode_is_current(kinode)) {
-        const struct growth growth = publish_growth(inode, kinode->told_bytes);
-        if (growth.bytes > growth.from) {
-            kinode_invalidate_pages(mount, inode, kinode, &growth);
-        }
-    }
-}
-
-void mapped_tell_lengths(struct mount *mount, struct inode *inode)
-{
-    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        mapped_tell_length(mount, inode, kinode);
-    }
-}
-
-void mapped_catch_up(struct mount *mount, struct inode *inode)
-{
-    if (inode->mapped == NULL) {
-        mapped_tell_lengths(mount, inode);
     }
 }
 

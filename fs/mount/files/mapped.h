@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "fs/mount/files/pages.h"
 #include "fs/mount/nodes/inode.h"
 
 /* Call at the open and the close of a handle that can be mapped for writing. */
@@ -18,23 +19,13 @@ void mapped_note_read(struct inode *inode, uint64_t offset, const void *bytes, s
 /* Records the bytes of a write(2) that also went into the page cache. */
 void mapped_note_write(struct inode *inode, uint64_t offset, const void *bytes, size_t len);
 
-/* Handles the writeback of a dirty page. Only the bytes that changed since the kernel read the page are added to the
- * next publish. Fails with the same errors as publish_write. */
-enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset, const void *bytes,
-                      size_t len);
+/* Records that the kernel writes a dirty page back. Returns the pages as the kernel has read them, or NULL if they are
+ * unknown. The result is valid until mapped_close. */
+struct pages *mapped_note_writeback(struct inode *inode);
 
 /* True if the unpublished changes include written-back pages. */
 bool mapped_is_written(const struct inode *inode);
 void mapped_note_published(struct inode *inode);
-
-/* Queues an invalidation that tells the kernel the settled length of the file, if the kinode has readers and the kernel
- * may have a shorter one. Mappings and sendfile(2) do not ask for the length. The invalidation stores the last byte, so
- * it can undo a change of that byte through a writable mapping. */
-void mapped_tell_length(struct mount *mount, struct inode *inode, struct kinode *kinode);
-/* Does so for all kinodes. */
-void mapped_tell_lengths(struct mount *mount, struct inode *inode);
-/* Does so for a file that may or may not have grown, and so only if it can have no writable mapping. */
-void mapped_catch_up(struct mount *mount, struct inode *inode);
 
 /* These functions queue an invalidation, which makes the kernel write back and drop its cached pages (order.h):
  * - mapped_forget does so for this file.

@@ -16,7 +16,7 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/handle.h"
-#include "fs/mount/files/mapped.h"
+#include "fs/mount/files/reader.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
@@ -268,7 +268,7 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     publish->hides_appends = false;
     change_done(publish->mount, &publish->sent);
     if (has_appended) {
-        mapped_tell_lengths(publish->mount, publish->inode);
+        readers_tell_lengths(publish->mount, publish->inode);
     }
     if (publish->pending.replaces_ns == 0) {
         versions_catch_up(publish->mount, publish->inode);

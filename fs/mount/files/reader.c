@@ -5,6 +5,8 @@
  */
 #include "fs/mount/files/reader.h"
 
+#include <sys/param.h>
+
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/recognized.h"
 #include "fs/mount/kernel/device.h"
@@ -162,6 +164,34 @@ bool readers_move_on_for_lock(struct mount *mount, struct handle *locked, pid_t 
         }
     }
     return is_done;
+}
+
+/* ---- the length ---- */
+
+void readers_tell_length(struct mount *mount, struct inode *inode, struct kinode *kinode)
+{
+    kinode->told_bytes = MIN(kinode->told_bytes, publish_length(inode, NULL));
+    if (kinode->told_bytes < publish_settled_length(inode) && kinode->opens > kinode->writers &&
+        kinode_is_current(kinode)) {
+        const struct growth growth = publish_growth(inode, kinode->told_bytes);
+        if (growth.bytes > growth.from) {
+            kinode_invalidate_pages(mount, inode, kinode, &growth);
+        }
+    }
+}
+
+void readers_tell_lengths(struct mount *mount, struct inode *inode)
+{
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        readers_tell_length(mount, inode, kinode);
+    }
+}
+
+void readers_catch_up(struct mount *mount, struct inode *inode)
+{
+    if (inode->mapped == NULL) {
+        readers_tell_lengths(mount, inode);
+    }
 }
 
 /* ---- requests of readers ---- */

@@ -52,5 +52,14 @@ void readers_keep(struct mount *mount, struct inode *inode);
  * probably close the file soon. Call again after a pause in that case. */
 bool readers_move_on_for_lock(struct mount *mount, struct handle *locked, pid_t holder);
 
+/* Queues an invalidation that tells the kernel the settled length of the file, if the kinode has readers and the kernel
+ * may have a shorter one. Mappings and sendfile(2) do not ask for the length. The invalidation stores the last byte, so
+ * it can undo a change of that byte through a writable mapping. */
+void readers_tell_length(struct mount *mount, struct inode *inode, struct kinode *kinode);
+/* Does so for all kinodes. */
+void readers_tell_lengths(struct mount *mount, struct inode *inode);
+/* Does so for a file that may or may not have grown, and so only if it can have no writable mapping. */
+void readers_catch_up(struct mount *mount, struct inode *inode);
+
 /* Records that an old version is read through `handle`. Logs that once if the version is more than a minute old. */
 void reader_note_old_read(struct mount *mount, struct handle *handle, struct kinode *kinode);

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Applies version conditions (condition.c) to the changes of a file.
+ * Applies version conditions (condition.c) to the changes of a file, and takes changes from O_TRUNC and from mappings.
  */
 #include "fs/mount/files/writer.h"
 
 #include "fs/mount/files/condition.h"
+#include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/reader.h"
 
@@ -65,6 +66,28 @@ enum err writer_truncate_at_open(struct mount *mount, struct handle *handle)
     enum err err = publish_truncate_at_open(mount, handle->inode);
     handle->unsent = err == ERR_OK ? UNSENT_TRUNCATION : UNSENT_NOTHING;
     return err;
+}
+
+struct target {
+    struct mount *mount;
+    struct inode *inode;
+};
+
+static enum err write_changed(void *arg, uint64_t offset, const void *bytes, size_t len)
+{
+    const struct target *target = arg;
+    return publish_write(target->mount, target->inode, offset, bytes, len);
+}
+
+enum err writer_write_page(struct mount *mount, struct inode *inode, uint64_t offset,
+                           const void *bytes, size_t len)
+{
+    struct pages *pages = mapped_note_writeback(inode);
+    struct target target = {.mount = mount, .inode = inode};
+    if (pages == NULL) {
+        return publish_write(mount, inode, offset, bytes, len);
+    }
+    return pages_write_back(pages, offset, bytes, len, write_changed, &target);
 }
 
 void writer_undo_truncation(struct inode *inode, pid_t tid)

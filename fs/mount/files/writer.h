@@ -24,6 +24,11 @@ enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *h
  * publish_truncate_at_open. */
 enum err writer_truncate_at_open(struct mount *mount, struct handle *handle);
 
+/* Handles the writeback of a dirty page. Only the bytes that changed since the kernel read the page are added to the
+ * next publish. Fails with the same errors as publish_write. */
+enum err writer_write_page(struct mount *mount, struct inode *inode, uint64_t offset,
+                           const void *bytes, size_t len);
+
 /* Undoes the O_TRUNC of thread `tid` if the thread has written nothing yet. Call when the thread gets a version
  * mismatch. Otherwise a program that lost the race would empty the file. */
 void writer_undo_truncation(struct inode *inode, pid_t tid);

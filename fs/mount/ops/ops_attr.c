@@ -106,7 +106,7 @@ static void getattr_reply_filled(struct task *task)
 static void tell_length(struct mount *mount, struct inode *inode, struct kinode *kinode)
 {
     if (inode->publish != NULL && inode->mapped == NULL) {
-        mapped_tell_length(mount, inode, kinode);
+        readers_tell_length(mount, inode, kinode);
     }
 }
 

@@ -133,7 +133,7 @@ static enum err write_bytes(const struct write_task *io)
     task->handle->writing.end = end;
     if (is_append(task)) {
         /* The offset is the kernel's length. The kernel adds the size only when the writer next runs, so the publish
-         * tells it the new length, unless that could undo a change through a writable mapping (mapped_tell_length). */
+         * tells it the new length, unless that could undo a change through a writable mapping (readers_tell_length). */
         struct kinode *kinode = kinode_find(inode, task->handle->nodeid);
         kinode->told_bytes = inode->mapped == NULL ? io->offset : end;
         kinode->bytes_max = end;
@@ -149,7 +149,7 @@ static enum err write_bytes(const struct write_task *io)
 static enum err write_page(const struct write_task *io)
 {
     const struct task *task = &io->task;
-    enum err err = mapped_write(task->mount, task->inode, io->offset, io->bytes, io->size);
+    enum err err = writer_write_page(task->mount, task->inode, io->offset, io->bytes, io->size);
     if (err == ERR_OK) {
         handle_note_page(task->inode);
         owner_guard_pages(task->inode);

@@ -8,6 +8,7 @@
 
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish_internal.h"
+#include "fs/mount/files/writer.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/ops/ops.h"
 #include "tests/lib/locks.h"
@@ -326,7 +327,7 @@ TEST_F(pages_of_mappings_are_written_back_before_an_unlock)
     assert_int_equal(fixture_invalidations(FILE_NODEID, NULL), 1);
     expect_events("");
     /* The kernel writes the page back before it drops it. */
-    assert_int_equal(mapped_write(mount, file, 0, "befall", sizeof "befall"), ERR_OK);
+    assert_int_equal(writer_write_page(mount, file, 0, "befall", sizeof "befall"), ERR_OK);
     locks_invalidate();
     expect_events("write 3:all");
     locks_commit();
