@@ -23,7 +23,6 @@
 #include "fs/mount/changes/changes.h"
 #include "fs/mount/changes/copy_switch.h"
 #include "fs/mount/control/own.h"
-#include "fs/mount/files/publish.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
@@ -39,6 +38,7 @@
 #include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/ops/dispatch.h"
 #include "fs/mount/ops/ops.h"
+#include "fs/mount/publish/publish.h"
 #include "fs/mount/reload.h"
 #include "fs/mount/supervisor.h"
 

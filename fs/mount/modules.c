@@ -10,7 +10,6 @@
 #include "fs/mount/control/own.h"
 #include "fs/mount/control/relay_sessions.h"
 #include "fs/mount/files/handle.h"
-#include "fs/mount/files/publish.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lease.h"
@@ -24,6 +23,7 @@
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/ops/ops.h"
 #include "fs/mount/past/view_node.h"
+#include "fs/mount/publish/publish.h"
 #include "fs/mount/tasks/retry.h"
 #include "fs/mount/tasks/task.h"
 

@@ -9,13 +9,13 @@
 #include "common/base/logging.h"
 #include "fs/mount/adopt.h"
 #include "fs/mount/control/own.h"
-#include "fs/mount/files/publish.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/past/view.h"
+#include "fs/mount/publish/publish.h"
 #include "fs/mount/supervisor.h"
 
 #define PAUSE_MS_MIN 1000u /* between failed trials; doubles each time */

@@ -5,9 +5,9 @@
 #include "tests/lib/locks.h"
 
 #include "common/base/clock.h"
-#include "fs/mount/files/reader.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/ops/ops.h"
+#include "fs/mount/publish/reader.h"
 
 struct handle *locker;
 

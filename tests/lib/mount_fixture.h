@@ -20,8 +20,8 @@
 #include "fs/client/client.h"
 #include "fs/mount/base/mount.h"
 #include "fs/mount/files/handle.h"
-#include "fs/mount/files/publish.h"
 #include "fs/mount/nodes/inode.h"
+#include "fs/mount/publish/publish.h"
 #include "fs/mount/tasks/task.h"
 #include "tests/lib/test.h"
 

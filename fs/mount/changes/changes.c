@@ -17,8 +17,6 @@
 #include "common/base/logging.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/files/handle.h"
-#include "fs/mount/files/publish.h"
-#include "fs/mount/files/reader.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lifetime.h"
@@ -34,6 +32,8 @@
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
+#include "fs/mount/publish/publish.h"
+#include "fs/mount/publish/reader.h"
 
 /* Keeps the cached extended attributes of a node across a change of its data or its names. The kernel needs the ACL for
  * each access, also in an outage. */

@@ -11,8 +11,8 @@
 #include <utlist.h>
 
 #include "common/base/clock.h"
-#include "fs/mount/files/stat.h"
 #include "fs/mount/kernel/inval.h"
+#include "fs/mount/publish/stat.h"
 
 struct inject_subject inject_subject(uint64_t parent, const char *name, struct inode *node,
                                      enum face face)

@@ -16,12 +16,12 @@
 #include "common/base/check.h"
 #include "common/base/logging.h"
 #include "fs/mount/base/timer.h"
-#include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/job.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/lock.h"
 #include "fs/mount/locks/owner.h"
+#include "fs/mount/publish/publish.h"
 #include "fs/mount/tasks/task.h"
 
 /* A time in the past, which makes the timer fire in the next iteration of the loop. */

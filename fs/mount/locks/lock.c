@@ -22,13 +22,13 @@
 #include <utlist.h>
 
 #include "common/base/clock.h"
-#include "fs/mount/files/reader.h"
-#include "fs/mount/files/unfinished.h"
 #include "fs/mount/locks/job.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/opened_path.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/locks/release.h"
+#include "fs/mount/publish/reader.h"
+#include "fs/mount/publish/unfinished.h"
 
 static struct release *note_of(const struct lock_task *lock)
 {

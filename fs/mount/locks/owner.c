@@ -13,8 +13,8 @@
 #include <utlist.h>
 
 #include "fs/mount/base/process_call.h"
-#include "fs/mount/files/publish.h"
 #include "fs/mount/locks/job.h"
+#include "fs/mount/publish/publish.h"
 
 struct release *owner_find(const struct handle *handle, Wire__LockSpace space, uint64_t owner)
 {

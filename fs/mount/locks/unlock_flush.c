@@ -30,7 +30,7 @@
 #include "fs/mount/base/process.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/mapped.h"
-#include "fs/mount/files/publish_internal.h"
+#include "fs/mount/publish/publish_internal.h"
 
 /* The state of a flush's wait for the publish of one file. */
 struct unlock_flush_file {

@@ -19,11 +19,11 @@
 
 #include "common/base/logging.h"
 #include "fs/mount/control/own.h"
-#include "fs/mount/files/unnamed.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/ops/ops.h"
 #include "fs/mount/past/view.h"
+#include "fs/mount/publish/unnamed.h"
 
 /* Background requests (RELEASE, read-ahead) that the kernel keeps in flight. */
 #define BACKGROUND_MAX 64u

@@ -9,7 +9,6 @@
 
 #include "common/base/limits.h"
 #include "fs/mount/control/own.h"
-#include "fs/mount/files/stat.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lifetime.h"
@@ -18,6 +17,7 @@
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/refill.h"
 #include "fs/mount/past/view_node.h"
+#include "fs/mount/publish/stat.h"
 #include "fs/mount/tasks/retry.h"
 
 struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face)

@@ -14,8 +14,8 @@
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
 
-#include "fs/mount/files/permissions.h"
 #include "fs/mount/inject/injector.h"
+#include "fs/mount/publish/permissions.h"
 #include "fs/mount/tasks/task.h"
 
 /* The handlers that replace the normal ones for a file without a name, and for an injection worker. */

@@ -7,11 +7,11 @@
 
 #include <poll.h>
 
-#include "fs/mount/files/unfinished.h"
-#include "fs/mount/files/writer.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/owner.h"
+#include "fs/mount/publish/unfinished.h"
+#include "fs/mount/publish/writer.h"
 
 static void barrier_passed(struct task *task)
 {

@@ -12,14 +12,14 @@
 #include <string.h>
 
 #include "common/base/version.h"
-#include "fs/mount/files/publish.h"
-#include "fs/mount/files/writer.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/publish/publish.h"
+#include "fs/mount/publish/writer.h"
 #include "fs/mount/tasks/path_check.h"
 
 bool ops_data_is_name(const char *name)

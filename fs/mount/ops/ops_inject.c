@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "fs/mount/control/own.h"
-#include "fs/mount/files/stat.h"
 #include "fs/mount/inject/inject.h"
+#include "fs/mount/publish/stat.h"
 
 static bool is_place(const struct inject_place *place, fuse_ino_t nodeid, const char *name)
 {

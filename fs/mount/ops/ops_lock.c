@@ -9,10 +9,10 @@
 #include <fcntl.h>
 #include <sys/file.h>
 
-#include "fs/mount/files/reader.h"
-#include "fs/mount/files/unnamed.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/lock.h"
+#include "fs/mount/publish/reader.h"
+#include "fs/mount/publish/unnamed.h"
 
 /* Returns true if the request may proceed. Otherwise replies with an error and returns false. The ensemble cannot lock
  * a file that has no name yet. */

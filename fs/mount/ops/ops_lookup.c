@@ -9,11 +9,7 @@
 #include <unistd.h>
 
 #include "fs/mount/control/own.h"
-#include "fs/mount/files/publish.h"
-#include "fs/mount/files/reader.h"
 #include "fs/mount/files/recognized.h"
-#include "fs/mount/files/stat.h"
-#include "fs/mount/files/unnamed.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/listing.h"
@@ -22,6 +18,10 @@
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/past/view_node.h"
+#include "fs/mount/publish/publish.h"
+#include "fs/mount/publish/reader.h"
+#include "fs/mount/publish/stat.h"
+#include "fs/mount/publish/unnamed.h"
 #include "fs/mount/tasks/path_check.h"
 #include "fs/mount/tasks/reply.h"
 #include "fs/mount/tasks/retry.h"

@@ -13,11 +13,11 @@
 
 #include "common/base/version.h"
 #include "common/node/kind.h"
-#include "fs/mount/files/stat.h"
-#include "fs/mount/files/unfinished.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
+#include "fs/mount/publish/stat.h"
+#include "fs/mount/publish/unfinished.h"
 #include "fs/mount/tasks/path_check.h"
 
 struct make_task {

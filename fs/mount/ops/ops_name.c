@@ -10,11 +10,11 @@
 #include <string.h>
 
 #include "fs/mount/files/mapped.h"
-#include "fs/mount/files/unnamed.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/release.h"
 #include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/publish/unnamed.h"
 #include "fs/mount/tasks/path_check.h"
 
 /* True if the entry of this answer has changed the names of `dir`, and nothing has changed the directory since. The

@@ -21,16 +21,16 @@
 
 #include "common/base/clock.h"
 #include "fs/mount/files/mapped.h"
-#include "fs/mount/files/reader.h"
 #include "fs/mount/files/recognized.h"
-#include "fs/mount/files/stat.h"
-#include "fs/mount/files/unfinished.h"
-#include "fs/mount/files/writer.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/opened_path.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/prefetch.h"
+#include "fs/mount/publish/reader.h"
+#include "fs/mount/publish/stat.h"
+#include "fs/mount/publish/unfinished.h"
+#include "fs/mount/publish/writer.h"
 #include "fs/mount/tasks/path_check.h"
 
 /* A read-only open of an empty file uses the cached state if the leader does not answer within this time. */

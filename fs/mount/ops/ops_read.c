@@ -18,7 +18,7 @@
 
 #include "common/wire/chunks.h"
 #include "fs/mount/files/mapped.h"
-#include "fs/mount/files/reader.h"
+#include "fs/mount/publish/reader.h"
 
 /* After a read has held up appends, they run freely for this multiple of that time, and at most for FREE_MS_MAX. */
 #define FREE_FACTOR 8u

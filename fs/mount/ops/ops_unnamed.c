@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Files without a name: O_TMPFILE creates them (files/unnamed.h). The ensemble does not know them until link(2)
+ * Files without a name: O_TMPFILE creates them (publish/unnamed.h). The ensemble does not know them until link(2)
  * gives them a name, so the mount keeps their data and attributes.
  */
 #include "fs/mount/ops/ops.h"
@@ -10,10 +10,10 @@
 #include <sys/xattr.h>
 
 #include "common/base/version.h"
-#include "fs/mount/files/stat.h"
-#include "fs/mount/files/unnamed.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/nodes/virtual.h"
+#include "fs/mount/publish/stat.h"
+#include "fs/mount/publish/unnamed.h"
 #include "fs/mount/tasks/reply.h"
 #include "fs/mount/tasks/xattr.h"
 

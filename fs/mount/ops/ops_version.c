@@ -7,9 +7,9 @@
  */
 #include "fs/mount/ops/ops.h"
 
-#include "fs/mount/files/reader.h"
 #include "fs/mount/files/recognized.h"
-#include "fs/mount/files/stat.h"
+#include "fs/mount/publish/reader.h"
+#include "fs/mount/publish/stat.h"
 
 /* A program is assumed to poll for changes if it calls fstat(2) twice, at least this long apart. */
 #define POLL_MS 1000u

@@ -13,13 +13,13 @@
 #include "common/base/limits.h"
 #include "common/base/version.h"
 #include "fs/mount/files/mapped.h"
-#include "fs/mount/files/unnamed.h"
-#include "fs/mount/files/writer.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/past/view_node.h"
+#include "fs/mount/publish/unnamed.h"
+#include "fs/mount/publish/writer.h"
 #include "fs/mount/tasks/quota.h"
 
 struct write_task {

@@ -7,7 +7,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/mount/files/stat.h"
+#include "fs/mount/publish/stat.h"
 
 /* ---- tasks ---- */
 

@@ -7,7 +7,7 @@
  */
 #include "fs/mount/tasks/quota.h"
 
-#include "fs/mount/files/publish.h"
+#include "fs/mount/publish/publish.h"
 
 bool quota_may_be_full(struct mount *mount, const struct inode *inode, uint64_t length)
 {

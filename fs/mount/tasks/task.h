@@ -18,9 +18,9 @@
 #include "common/base/limits.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/handle.h"
-#include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/fetch.h"
+#include "fs/mount/publish/publish.h"
 
 struct walk;
 

@@ -4,9 +4,9 @@
  */
 #include "fs/mount/changes/changes.h"
 
-#include "fs/mount/files/stat.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/listing.h"
+#include "fs/mount/publish/stat.h"
 #include "tests/lib/mount_fixture.h"
 
 FIXTURE(void, mount_setup_tree, mount_teardown);

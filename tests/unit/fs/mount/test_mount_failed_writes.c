@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/files/failed_writes: when the new content of a file is complete again after a write was refused.
+ * Tests of fs/mount/publish/failed_writes: when the new content of a file is complete again after a write was refused.
  */
-#include "fs/mount/files/failed_writes.h"
+#include "fs/mount/publish/failed_writes.h"
 #include "tests/lib/test.h"
 
 TEST(missing_bytes_can_be_written_in_pieces_from_the_start_on)

@@ -7,10 +7,10 @@
 #include <sys/wait.h>
 
 #include "fs/mount/files/mapped.h"
-#include "fs/mount/files/publish_internal.h"
-#include "fs/mount/files/writer.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/ops/ops.h"
+#include "fs/mount/publish/publish_internal.h"
+#include "fs/mount/publish/writer.h"
 #include "tests/lib/locks.h"
 
 FIXTURE(void, locks_setup, locks_teardown);

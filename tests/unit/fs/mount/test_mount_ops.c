@@ -12,10 +12,10 @@
 #include "common/base/version.h"
 #include "fs/mount/changes/changes.h"
 #include "fs/mount/files/mapped.h"
-#include "fs/mount/files/reader.h"
-#include "fs/mount/files/unfinished.h"
 #include "fs/mount/locks/opened_path.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/publish/reader.h"
+#include "fs/mount/publish/unfinished.h"
 #include "tests/lib/locks.h"
 
 static struct stat replied_attr;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/files/patch. Applying a patch to any data must give the same result as the calls that built the patch.
+ * Tests of fs/mount/publish/patch. Applying a patch to any data must give the same result as the calls that built the patch.
  */
-#include "fs/mount/files/patch.h"
+#include "fs/mount/publish/patch.h"
 
 #include "common/base/limits.h"
 #include "tests/lib/test.h"

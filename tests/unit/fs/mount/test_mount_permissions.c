@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/files/permissions. Owner and mode of a new file are published with its content or not at all. Until
+ * Tests of fs/mount/publish/permissions. Owner and mode of a new file are published with its content or not at all. Until
  * then other hosts have no more access than the program has asked for.
  */
-#include "fs/mount/files/permissions.h"
+#include "fs/mount/publish/permissions.h"
 
 #include <fcntl.h>
 #include <unistd.h>
 
 #include "common/base/version.h"
 #include "fs/mount/changes/changes.h"
-#include "fs/mount/files/stat.h"
+#include "fs/mount/publish/stat.h"
 #include "tests/lib/mount_fixture.h"
 
 static struct handle *handle;

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/files/publish: the writes of programs become one entry, in order, and every failure is reported to a
+ * Tests of fs/mount/publish/publish: the writes of programs become one entry, in order, and every failure is reported to a
  * program.
  */
 #include <fcntl.h>
 #include <unistd.h>
 
 #include "fs/mount/base/timer.h"
-#include "fs/mount/files/condition.h"
-#include "fs/mount/files/publish_internal.h"
-#include "fs/mount/files/writer.h"
+#include "fs/mount/publish/condition.h"
+#include "fs/mount/publish/publish_internal.h"
+#include "fs/mount/publish/writer.h"
 #include "tests/lib/mount_fixture.h"
 
 static int setup(void **state)

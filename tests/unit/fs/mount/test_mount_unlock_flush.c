@@ -6,7 +6,7 @@
 #include <signal.h>
 
 #include "fs/mount/files/mapped.h"
-#include "fs/mount/files/publish_internal.h"
+#include "fs/mount/publish/publish_internal.h"
 #include "tests/lib/locks.h"
 
 static pid_t child;    /* a child of this process; this process takes the locks */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/files/unnamed: a file without a name stays in the mount, and is published whole when it gets a name.
+ * Tests of fs/mount/publish/unnamed: a file without a name stays in the mount, and is published whole when it gets a name.
  */
-#include "fs/mount/files/unnamed.h"
+#include "fs/mount/publish/unnamed.h"
 
 #include "tests/lib/mount_fixture.h"
 

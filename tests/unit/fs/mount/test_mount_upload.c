@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/files/upload.c: a large new content goes as chunks while it is written, and the upload that the final
+ * Tests of fs/mount/publish/upload.c: a large new content goes as chunks while it is written, and the upload that the final
  * write names always holds exactly the file's bytes.
  */
 #include <stdlib.h>

@@ -2,15 +2,15 @@
  *
  * Tests of kinodes and the versions that readers keep in them.
  */
-#include "fs/mount/files/reader.h"
+#include "fs/mount/publish/reader.h"
 
 #include <fcntl.h>
 
 #include "common/base/clock.h"
 #include "fs/mount/changes/changes.h"
-#include "fs/mount/files/stat.h"
-#include "fs/mount/files/writer.h"
 #include "fs/mount/nodes/content.h"
+#include "fs/mount/publish/stat.h"
+#include "fs/mount/publish/writer.h"
 #include "tests/lib/mount_fixture.h"
 
 static struct handle *reader;

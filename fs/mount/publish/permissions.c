@@ -2,7 +2,7 @@
  *
  * Decides whether a change of owner, group or mode may be deferred, and stores such a change with the pending content.
  */
-#include "fs/mount/files/permissions.h"
+#include "fs/mount/publish/permissions.h"
 
 #include <endian.h>
 #include <fcntl.h>
@@ -14,7 +14,7 @@
 #include "common/base/check.h"
 #include "common/base/version.h"
 #include "fs/mount/files/handle.h"
-#include "fs/mount/files/publish_internal.h"
+#include "fs/mount/publish/publish_internal.h"
 
 /* Returns the owner, group and mode that the node will have once `permissions` are committed, as far as this host knows. */
 static struct permissions merge(const struct permissions *permissions, const Wire__Attr *attr)

@@ -5,10 +5,10 @@
 #pragma once
 
 #include "fs/mount/base/process.h"
-#include "fs/mount/files/failed_writes.h"
-#include "fs/mount/files/permissions.h"
-#include "fs/mount/files/publish.h"
-#include "fs/mount/files/unnamed.h"
+#include "fs/mount/publish/failed_writes.h"
+#include "fs/mount/publish/permissions.h"
+#include "fs/mount/publish/publish.h"
+#include "fs/mount/publish/unnamed.h"
 
 /* No chunk is sent ahead of its publish while the patches of all inodes are larger than this. */
 #define AHEAD_BYTES_MAX ((uint64_t)256 * MIB)

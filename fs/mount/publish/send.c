@@ -3,7 +3,7 @@
  * Sends a change to the log. A small patch becomes one log entry. The bytes of a larger patch
  * go to an upload first (upload.h), and a final log entry applies the upload to the file.
  */
-#include "fs/mount/files/publish_internal.h"
+#include "fs/mount/publish/publish_internal.h"
 
 #include <stdlib.h>
 

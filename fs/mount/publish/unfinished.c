@@ -3,10 +3,10 @@
  * Clears the "unfinished" mark of a new file that stays empty for now. The request that clears the mark is sent in the
  * background. If it fails, readers just wait for the file until their timeout.
  */
-#include "fs/mount/files/unfinished.h"
+#include "fs/mount/publish/unfinished.h"
 
 #include "fs/mount/base/timer.h"
-#include "fs/mount/files/publish.h"
+#include "fs/mount/publish/publish.h"
 
 #define FINISH_MS 1000u
 #define TICK_MS   100u

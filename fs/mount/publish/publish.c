@@ -10,7 +10,7 @@
  * Invariant 1: inode->publish exists exactly while there is something pending or in flight.
  * Invariant 2: at most one patch of an inode is in flight, so that patches are applied in order.
  */
-#include "fs/mount/files/publish_internal.h"
+#include "fs/mount/publish/publish_internal.h"
 
 #include <stdlib.h>
 #include <sys/param.h>

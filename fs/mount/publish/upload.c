@@ -17,7 +17,7 @@
  *   4. All pieces of a chunk go in one session. An upload ends with its session, and the replicas cannot tell the later
  *      pieces of a last chunk from a short chunk.
  */
-#include "fs/mount/files/upload.h"
+#include "fs/mount/publish/upload.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -28,7 +28,7 @@
 #include "common/base/limits.h"
 #include "common/base/logging.h"
 #include "common/base/version.h"
-#include "fs/mount/files/publish_internal.h"
+#include "fs/mount/publish/publish_internal.h"
 
 /* Parts of half a MiB can fill the largest window. One more flight is for invariant 3. */
 #define FLIGHTS_MAX (UPLOAD_BYTES_MAX / (512u * KIB) + 1u)

@@ -2,7 +2,7 @@
  *
  * Sends or drops pending changes, and reports the outcome to their waiters.
  */
-#include "fs/mount/files/publish_internal.h"
+#include "fs/mount/publish/publish_internal.h"
 
 #include <fcntl.h>
 #include <stdlib.h>
@@ -14,12 +14,12 @@
 #include "common/base/limits.h"
 #include "common/base/logging.h"
 #include "fs/mount/base/timer.h"
-#include "fs/mount/files/condition.h"
 #include "fs/mount/files/handle.h"
-#include "fs/mount/files/reader.h"
-#include "fs/mount/files/writer.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
+#include "fs/mount/publish/condition.h"
+#include "fs/mount/publish/reader.h"
+#include "fs/mount/publish/writer.h"
 
 /* Maximum number of bytes in flight, chosen to fit into the client's queue. Further patches wait in publishes->queued,
  * and their timeout starts only when they are sent. */

@@ -11,11 +11,11 @@
 
 #include "fs/mount/base/caller.h"
 #include "fs/mount/base/timer.h"
-#include "fs/mount/files/patch.h"
-#include "fs/mount/files/upload.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
+#include "fs/mount/publish/patch.h"
+#include "fs/mount/publish/upload.h"
 
 /* Waits for a publish. The caller embeds this struct. The struct must stay alive until `done` or publish_cancel is
  * called. */

@@ -2,12 +2,12 @@
  *
  * Applies version conditions (condition.c) to the changes of a file, and takes changes from O_TRUNC and from mappings.
  */
-#include "fs/mount/files/writer.h"
+#include "fs/mount/publish/writer.h"
 
-#include "fs/mount/files/condition.h"
 #include "fs/mount/files/mapped.h"
-#include "fs/mount/files/publish.h"
-#include "fs/mount/files/reader.h"
+#include "fs/mount/publish/condition.h"
+#include "fs/mount/publish/publish.h"
+#include "fs/mount/publish/reader.h"
 
 /* Fails a conditional change, because the data will never have the expected version. The failure is permanent: later
  * writes through this handle belong to the same change. */

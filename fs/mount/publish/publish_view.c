@@ -6,7 +6,7 @@
  * A conditional change may still fail, if another writer commits first. So until the change is committed, it is visible
  * only through the open file that made it.
  */
-#include "fs/mount/files/publish_internal.h"
+#include "fs/mount/publish/publish_internal.h"
 
 #include <string.h>
 #include <sys/param.h>

@@ -3,7 +3,7 @@
  * Remembers the byte range of a file that the mount has refused to write, until the program writes that range again or
  * truncates it away.
  */
-#include "fs/mount/files/failed_writes.h"
+#include "fs/mount/publish/failed_writes.h"
 
 #include <stdbool.h>
 #include <sys/param.h>

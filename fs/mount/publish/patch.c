@@ -6,7 +6,7 @@
  * Invariant 2: appended bytes are the newest change. A later write or truncate first iterations them into a range at the
  * currently known end of the data.
  */
-#include "fs/mount/files/patch.h"
+#include "fs/mount/publish/patch.h"
 
 #include <stdlib.h>
 #include <string.h>

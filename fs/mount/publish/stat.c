@@ -2,15 +2,15 @@
  *
  * Combines committed attributes, unpublished changes and mount options into a struct stat.
  */
-#include "fs/mount/files/stat.h"
+#include "fs/mount/publish/stat.h"
 
 #include <sys/param.h>
 
 #include "fs/mount/base/timer.h"
-#include "fs/mount/files/permissions.h"
-#include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/name_cache.h"
+#include "fs/mount/publish/permissions.h"
+#include "fs/mount/publish/publish.h"
 
 /* The value of st_blksize. It must not be much larger, because gdbm uses st_blksize as its page size. The four pages of
  * an empty gdbm database must fit into a file of 1 MiB. A smaller value would cause more requests, because Python

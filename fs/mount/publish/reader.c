@@ -3,14 +3,14 @@
  * Gives the readers of a kernel inode (kinode) an old version, and moves them on to the current content. Both depend on
  * this host's unpublished changes, which are part of that content.
  */
-#include "fs/mount/files/reader.h"
+#include "fs/mount/publish/reader.h"
 
 #include <sys/param.h>
 
-#include "fs/mount/files/publish.h"
 #include "fs/mount/files/recognized.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/nodes/content.h"
+#include "fs/mount/publish/publish.h"
 
 bool reader_may_keep(struct mount *mount, const struct inode *inode)
 {

@@ -3,7 +3,7 @@
  * Keeps the state of an O_TMPFILE file with the inode's unpublished changes (publish_internal.h). These changes begin
  * with a truncation, so they are never empty. As a result, inode->publish exists as long as the file has no name.
  */
-#include "fs/mount/files/unnamed.h"
+#include "fs/mount/publish/unnamed.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -11,7 +11,7 @@
 #include "common/base/limits.h"
 #include "common/base/logging.h"
 #include "fs/mount/files/handle.h"
-#include "fs/mount/files/publish_internal.h"
+#include "fs/mount/publish/publish_internal.h"
 
 struct unnamed {
     bool is_being_named;

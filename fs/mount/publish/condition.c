@@ -6,7 +6,7 @@
  *
  * Threads that /proc does not show cannot be told apart. They take turns: a file has at most one condition of theirs.
  */
-#include "fs/mount/files/condition.h"
+#include "fs/mount/publish/condition.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,7 +18,7 @@
 #include "common/base/limits.h"
 #include "common/base/logging.h"
 #include "fs/mount/base/process.h"
-#include "fs/mount/files/publish.h"
+#include "fs/mount/publish/publish.h"
 
 #define CONDITIONS_MAX 4096u
 /* Number of processes recorded per condition: the process that sets it and the nearest ancestors. Four is enough for
