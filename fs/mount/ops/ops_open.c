@@ -206,19 +206,18 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
         readers_move_on(task->mount, task->inode, kinode);
         return false;
     }
-    if (retry_is_impossible(task)) {
+    enum second_try second_try = path_check_second_try(task);
+    if (second_try == SECOND_TRY_IMPOSSIBLE) {
         return false;
     }
     /* All writers share one kinode, so a retry would lead a writer back to it. */
     bool is_for_writers = purpose != FOR_READING && kinode->writers > 0;
-    if (!is_for_writers && tid != 0 && retry_attempt(task) == ATTEMPT_FIRST &&
-        retry_ask(task, purpose)) {
+    if (!is_for_writers && second_try == SECOND_TRY_LEFT && retry_ask(task, purpose)) {
         return true;
     }
     /* A reader can use this kinode if the open has been retried with a new lookup. That lookup chose the kinode while
      * it was current, so its version is no older than this open(2). */
-    if (purpose == FOR_READING && retry_attempt(task) == ATTEMPT_LOOKED_UP &&
-        kinode->writers == 0) {
+    if (purpose == FOR_READING && second_try == SECOND_TRY_LOOKED_UP && kinode->writers == 0) {
         return false;
     }
     if (may_wait(open) && handle_users_may_leave(task->mount, task->inode, kinode, tid)) {

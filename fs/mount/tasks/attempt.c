@@ -148,3 +148,32 @@ enum attempt_action attempt_step(struct attempts *state, const struct attempt_ev
     }
     return ATTEMPT_ANSWER;
 }
+
+/* ---- open ---- */
+
+bool attempt_may_be_first(enum attempt attempt, bool is_doubtful)
+{
+    return attempt <= ATTEMPT_UNASKED || is_doubtful;
+}
+
+static bool needs_retry(const struct open_facts *facts)
+{
+    if (!facts->is_doubtful) {
+        return facts->attempt == ATTEMPT_FIRST &&
+               (facts->is_removed || facts->has_moved || facts->may_be_closed);
+    }
+    /* The ESTALE may reach the program. A writer risks that rather than write to the wrong file. */
+    if (facts->writes) {
+        return facts->is_removed_elsewhere || facts->has_moved || facts->may_be_closed;
+    }
+    /* So does the reader of a possible lock file, unless its second try is known to be spent. */
+    return facts->attempt == ATTEMPT_FIRST && facts->is_empty && facts->has_moved;
+}
+
+struct open_verdict attempt_judge_open(const struct open_facts *facts)
+{
+    return (struct open_verdict){.needs_retry = needs_retry(facts),
+                                 .is_outdated =
+                                     attempt_may_be_first(facts->attempt, facts->is_doubtful) &&
+                                     (facts->is_removed || facts->has_moved)};
+}

@@ -103,3 +103,25 @@ enum attempt_action attempt_step(struct attempts *state, const struct attempt_ev
 
 /* True if the call of a LOOKUP or REQUEST does not matter. This spares most requests a look into /proc. */
 bool attempt_is_idle(const struct attempts *state);
+
+/* True unless the request is the second try that the mount has asked for. `is_doubtful` means ATTEMPT_CHECK_AGAIN. */
+bool attempt_may_be_first(enum attempt attempt, bool is_doubtful);
+
+/* What the mount knows about the path of an OPEN, after any barrier. */
+struct open_facts {
+    enum attempt attempt;
+    bool is_doubtful;
+    bool writes;
+    bool is_empty; /* so the file may be a lock file */
+    bool is_removed;
+    bool is_removed_elsewhere; /* and another host has done that */
+    bool has_moved;            /* another host has changed a name of the path since its lookup */
+    bool may_be_closed;        /* it has changed permissions that a writer has relied on */
+};
+
+struct open_verdict {
+    bool needs_retry; /* answer ESTALE, if the kernel would repeat the open */
+    bool is_outdated; /* if the open goes on, its path may be older than the system call */
+};
+
+struct open_verdict attempt_judge_open(const struct open_facts *facts);

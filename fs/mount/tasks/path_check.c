@@ -178,42 +178,28 @@ void path_check_fail_lookup(struct task *task, struct inode *dir, const char *na
 
 /* ---- open ---- */
 
-/* True unless this is the second try that the mount has asked for. */
-static bool may_be_first(const struct task *task)
-{
-    return retry_attempt(task) <= ATTEMPT_UNASKED || task->walk->is_doubtful;
-}
-
-/* If its second try may be spent, a writer still risks ESTALE rather than write to the wrong file. */
-static bool has_lost_path(const struct task *task)
+bool path_check_open(struct task *task, enum purpose purpose)
 {
     const struct inode *inode = task->inode;
     bool writes = handle_may_change(task->fi.flags);
-    if (retry_is_last(task)) {
-        return false;
-    }
-    if (writes && has_new_permissions(task, inode)) {
-        return true;
-    }
-    if (task->walk == NULL || !task->walk->is_doubtful) {
-        return inode->gone || has_moved(task, inode);
-    }
-    bool may_be_lock = retry_attempt(task) == ATTEMPT_FIRST && inode->attr.data_bytes == 0;
-    bool is_removed_elsewhere = inode->gone && inode->moved_mark != 0;
-    return (writes && is_removed_elsewhere) || ((writes || may_be_lock) && has_moved(task, inode));
-}
-
-bool path_check_open(struct task *task, enum purpose purpose)
-{
-    if (has_lost_path(task) && !retry_is_impossible(task)) {
+    const struct open_verdict verdict = attempt_judge_open(
+        &(struct open_facts){.attempt = retry_attempt(task),
+                             .is_doubtful = retry_is_doubtful(task),
+                             .writes = writes,
+                             .is_empty = inode->attr.data_bytes == 0,
+                             .is_removed = inode->gone,
+                             .is_removed_elsewhere = inode->gone && inode->moved_mark != 0,
+                             .has_moved = has_moved(task, inode),
+                             .may_be_closed = writes && has_new_permissions(task, inode)});
+    if (verdict.needs_retry && !retry_is_impossible(task)) {
         /* A writer's second try may end with EACCES before any lookup, so its next path needs a new barrier. */
-        task->path.is_synced &= !handle_may_change(task->fi.flags);
+        task->path.is_synced &= !writes;
         if (retry_ask(task, purpose)) {
             return false;
         }
     }
-    if (may_be_first(task) && (task->inode->gone || has_moved(task, task->inode))) {
-        /* No second try is possible, and the path is older than the move. */
+    if (verdict.is_outdated) {
+        /* The open goes on, with a path that is older than the move. */
         retry_drop_outdated(task);
         task->path = (struct path_age){.mark = 0};
     }
@@ -223,7 +209,19 @@ bool path_check_open(struct task *task, enum purpose purpose)
 void path_check_note_barrier(struct task *task)
 {
     /* The barrier comes too late for a second try, whose path is not checked again. */
-    task->path.is_synced |= may_be_first(task);
+    task->path.is_synced |= attempt_may_be_first(retry_attempt(task), retry_is_doubtful(task));
+}
+
+enum second_try path_check_second_try(const struct task *task)
+{
+    if (retry_is_impossible(task)) {
+        return SECOND_TRY_IMPOSSIBLE;
+    }
+    if (retry_attempt(task) == ATTEMPT_LOOKED_UP) {
+        return SECOND_TRY_LOOKED_UP;
+    }
+    bool is_seen = fuse_req_ctx(task->req)->pid != 0;
+    return is_seen && retry_attempt(task) == ATTEMPT_FIRST ? SECOND_TRY_LEFT : SECOND_TRY_USELESS;
 }
 
 /* ---- the barrier ---- */

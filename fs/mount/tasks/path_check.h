@@ -21,6 +21,15 @@ void path_check_fail_lookup(struct task *task, struct inode *dir, const char *na
  * the kernel walk it again for `purpose`, and returns false. The task has then ended. */
 bool path_check_open(struct task *task, enum purpose purpose);
 
+/* Whether ESTALE can lead an OPEN to another kernel inode of its file. */
+enum second_try {
+    SECOND_TRY_LEFT,       /* the kernel would look the name up again (retry_ask) */
+    SECOND_TRY_LOOKED_UP,  /* it has just done so */
+    SECOND_TRY_USELESS,    /* it has tried again without that lookup, or the thread is unseen */
+    SECOND_TRY_IMPOSSIBLE, /* the OPEN comes from no open(2) (retry_is_impossible) */
+};
+enum second_try path_check_second_try(const struct task *task);
+
 /* Records that the barrier of an OPEN has passed. */
 void path_check_note_barrier(struct task *task);
 

@@ -669,6 +669,11 @@ enum attempt retry_attempt(const struct task *task)
     return task->walk != NULL ? task->walk->state.attempt : ATTEMPT_FIRST;
 }
 
+bool retry_is_doubtful(const struct task *task)
+{
+    return task->walk != NULL && task->walk->is_doubtful;
+}
+
 bool retry_is_last(const struct task *task)
 {
     return retry_attempt(task) != ATTEMPT_FIRST && !task->walk->is_doubtful;

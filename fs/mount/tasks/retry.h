@@ -123,6 +123,9 @@ void retry_take(struct task *task, const struct walk_change *change);
 /* Returns which try the request of the task seems to be. */
 enum attempt retry_attempt(const struct task *task);
 
+/* True if the path of the request is checked, although it may have no second try left. */
+bool retry_is_doubtful(const struct task *task);
+
 /* True if the request counts as a second try whose path needs no check. */
 bool retry_is_last(const struct task *task);
 

@@ -197,3 +197,36 @@ TEST(a_state_from_the_previous_mount_process_belongs_to_the_next_call_that_is_se
          LOOKUP(STAT, NEW_PATH, ANSWER));
     assert_true(attempt_is_idle(&state));
 }
+
+TEST(an_open_is_repeated_if_its_path_has_changed_and_the_estale_is_harmless_or_worth_it)
+{
+    static const struct {
+        struct open_verdict verdict; /* needs_retry, is_outdated */
+        struct open_facts facts;
+    } rows[] = {
+        {{false, false}, {.writes = true, .is_empty = true}},
+        {{true, true}, {.is_removed = true}},
+        {{true, true}, {.has_moved = true}},
+        {{true, false}, {.writes = true, .may_be_closed = true}},
+        /* The second try of a careful thread. */
+        {{false, false}, {ATTEMPT_LOOKED_UP, .writes = true, .has_moved = true}},
+        {{false, true}, {ATTEMPT_UNASKED, .writes = true, .has_moved = true}},
+        /* The second try may be spent. */
+        {{true, true}, {ATTEMPT_UNASKED, .is_doubtful = true, .writes = true, .has_moved = true}},
+        {{true, false}, {.is_doubtful = true, .writes = true, .may_be_closed = true}},
+        {{false, true}, {.is_doubtful = true, .writes = true, .is_removed = true}},
+        {{true, true},
+         {.is_doubtful = true, .writes = true, .is_removed = true, .is_removed_elsewhere = true}},
+        {{false, true}, {.is_doubtful = true, .has_moved = true}},
+        {{true, true}, {.is_doubtful = true, .is_empty = true, .has_moved = true}},
+        {{false, true},
+         {ATTEMPT_LOOKED_UP, .is_doubtful = true, .is_empty = true, .has_moved = true}},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct open_verdict verdict = attempt_judge_open(&rows[i].facts);
+        if (verdict.needs_retry != rows[i].verdict.needs_retry ||
+            verdict.is_outdated != rows[i].verdict.is_outdated) {
+            fail_msg("row %zu gives {%d, %d}", i + 1, verdict.needs_retry, verdict.is_outdated);
+        }
+    }
+}
