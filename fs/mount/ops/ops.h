@@ -233,8 +233,11 @@ void ops_fsyncdir(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_f
 
 /* ops_open.c */
 void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
+
+/* ops_open_file.c */
 /* Fetches the content that a program must see when it opens task->inode with task->fi. */
 void ops_open_fetch(struct task *task, void (*done)(struct task *task, enum err err));
+/* Returns what the kernel inode of that open must be fit for. */
 enum purpose ops_open_purpose(const struct task *task);
 /* Creates the open file and stores its handle in task->fi. Fails with ERR_MEMORY or with any error of a truncation. */
 enum err ops_file_open(struct task *task, bool created);
