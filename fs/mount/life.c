@@ -54,13 +54,13 @@
 #define TURN_AWAY_TICK_MS 20u
 
 enum phase {
-    LIFE_CONNECT,
-    LIFE_ROOT,
-    LIFE_MOUNT,
-    LIFE_SERVING,
-    LIFE_DETACHING,
-    LIFE_DRAINING,
-    LIFE_CLOSING,
+    LIFE_CONNECT,   /* the client has reached no replica yet; a signal ends the start */
+    LIFE_ROOT,      /* the directory that will be the root is being looked up */
+    LIFE_MOUNT,     /* the root is known; the kernel has not finished INIT */
+    LIFE_SERVING,   /* programs use the mount, with or without a replica */
+    LIFE_DETACHING, /* a signal has asked for the unmount; open files are still served */
+    LIFE_DRAINING,  /* the kernel is gone; the last changes are being published */
+    LIFE_CLOSING,   /* the client is being closed, and nothing more is sent */
 };
 
 struct life {

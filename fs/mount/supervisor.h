@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A mount has two processes: the serving process and the supervisor. The supervisor restarts the program if the serving process
- * is killed, or if the FUSE connection ends without an unmount. The restart uses the binary that is on disk at that
- * time. Without the supervisor, every program would get ENOTCONN until somebody mounts again. The supervisor keeps the FUSE
- * connection open, so requests wait during the restart. The new process then takes the connection over (adopt.h).
+ * A mount has two processes: the serving process (life.h) and the supervisor.
  *
- * The supervisor also signals the jobs that are about to lose their locks (locks/stopper.h).
+ * If a FUSE server dies, every program gets ENOTCONN until somebody mounts again. A new mount does not repair that,
+ * because open files, working directories and the bind mounts of containers still lead to the dead one. So the
+ * supervisor keeps the FUSE connection open. For example, if the serving process is killed, a read(2) just waits. The
+ * supervisor restarts the program, and the new serving process takes the connection and the open files over (adopt.h).
+ *
+ * The supervisor also restarts the program if the FUSE connection ends without an unmount. Each restart uses the binary
+ * that is on disk at that time. And it signals the jobs that are about to lose their locks (locks/stopper.h).
  */
 #pragma once
 
@@ -45,9 +48,9 @@ struct job_table *supervisor_jobs(void);
 void supervisor_serving(int device, bool can_resend);
 
 enum supervisor_trial {
-    SUPERVISOR_TRIAL_RUNS,
-    SUPERVISOR_TRIAL_PASSED,
-    SUPERVISOR_TRIAL_FAILED,
+    SUPERVISOR_TRIAL_RUNS,   /* the installed program has no result yet */
+    SUPERVISOR_TRIAL_PASSED, /* it has reached the ensemble, and may take over */
+    SUPERVISOR_TRIAL_FAILED, /* it has not, so the old program goes on serving */
 };
 
 /* These run in the serving process, and do not block. supervisor_trial_begin asks the supervisor for a trial of the installed

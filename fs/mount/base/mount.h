@@ -1,7 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One mounted tree: the state that all of fs/mount shares. Everything runs on the event loop thread, except
- * invalidations (inval.c), the jobs of offload.c, and unmounting.
+ * One mounted tree: the state that all of fs/mount shares.
+ *
+ * A mount serves many programs at once, and each may wait for a replica for seconds. A thread for each request would
+ * need locks around every cache. It would also lose the order of the replica's answers and events, which keeps those
+ * caches correct. So one event loop owns all state, and no handler blocks. Only invalidations (inval.c), the jobs of
+ * offload.c, a mirror's saves and unmounting run on other threads.
+ *
+ * For example, one program reads a file that is not cached. Its request waits as a task (tasks/task.h), while the loop
+ * answers the stat(2) of another program from memory. The replica's answer then resumes the task.
+ *
+ * Each module keeps its own state behind a pointer in struct mount. So a directory can pass the mount on without
+ * knowing the directories that build on it.
  */
 #pragma once
 
@@ -43,15 +53,15 @@ struct mirror_status {
 
 /* The reclaim of the promises after a reconnect (changes.c). Replies wait in all states but the first. */
 enum reclaim {
-    RECLAIM_NONE,
-    RECLAIM_DUE, /* the mount is about to start one */
-    RECLAIM_RUNS,
+    RECLAIM_NONE,       /* none is under way */
+    RECLAIM_DUE,        /* the mount is about to start one */
+    RECLAIM_RUNS,       /* the replica is reporting the changes that the mount has missed */
     RECLAIM_RUNS_AGAIN, /* one runs, and more promises must be reclaimed after it */
 };
 
 /* The outage that calls to the replica have shown (mount_note_outage). Each state includes the one before it. */
 enum outage {
-    OUTAGE_NONE,
+    OUTAGE_NONE,       /* calls wait for their answer or their timeout */
     OUTAGE_NO_LEADER,  /* a write has failed, and no leader has been known since */
     OUTAGE_NO_REPLICA, /* a call has timed out, and no replica has answered since */
 };

@@ -1,7 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The changes of other clients arrive as events from the replica. This module applies these changes to the mount's
- * tables and to the kernel's caches.
+ * Applies the changes of other clients, which arrive as events from the replica, to the mount's tables and to the
+ * kernel's caches. For example, an event says that f has new data. The inode gets the new attributes and content, the
+ * readers of f keep their version (nodes/version.h), the kernel's pages are invalidated, and watchers are told
+ * (inject/inject.h).
+ *
+ * Events are lost while the connection is down, and the next replica knows nothing of the promises of the last one.
+ * Emptying the caches would be correct, but every host would then fetch everything at once. So the mount "reclaims" its
+ * promises: it names the nodes that it has cached, and the replica reports those that have changed. Replies wait until
+ * then.
  */
 #pragma once
 

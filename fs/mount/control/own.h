@@ -1,7 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The mount's own files. They are in the directory OWN_NAME in the mount's root. That directory does not appear in
- * listings (quorumfs(8), "The mount's own files").
+ * The mount's own files. They are in the directory OWN_NAME in the mount's root (quorumfs(8), "The mount's own files").
+ *
+ * Some things have no system call: the state of the connection, a transaction, a stream of all changes. A socket or an
+ * ioctl(2) could offer them, but a shell can use neither, and a container that has only the mount could not reach the
+ * socket. So they are files, which the mount serves itself. For example, `cat .quorumfs/status` gets a nodeid that
+ * names no node of the tree. dispatch.c routes its OPEN here, and status_text builds the text from memory, even in an
+ * outage.
+ *
+ * The directory does not appear in listings, so that `cp -r` and `grep -r` do not block on an endless stream.
  */
 #pragma once
 

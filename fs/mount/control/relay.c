@@ -6,6 +6,9 @@
  *
  *     open --first write--> asks for the directory's path --> connected --> ended
  *
+ * An open relay has no connection yet, and neither has one that asks. A connected one passes frames both ways. An ended
+ * one has lost its connection for good.
+ *
  * No call waits: a read fails with EAGAIN, and the caller polls.
  *
  * Invariant 1: bytes of the caller reach the replica only through relay_filter.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The list of the relays' sessions. See relay_sessions.h.
+ * Keeps a record of each session that a relay has opened, until the session is closed or must have timed out.
  */
 #include "fs/mount/control/relay_sessions.h"
 

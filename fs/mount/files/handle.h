@@ -1,6 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state of open files, including the processes that opened them and wrote through them.
+ * Open files. A "handle" stands for one open(2), from OPEN or CREATE to RELEASE, whatever copies of the descriptor
+ * exist.
+ *
+ * Written data goes to other hosts when the program closes the file (publish/publish.h). But FUSE has no request that
+ * means this. RELEASE follows the last close, but nobody waits for it, so it can report no error. FLUSH is awaited, but
+ * comes for each copy of the descriptor. So a handle remembers the processes that have opened it and written through
+ * it, and judges each FLUSH by them. For example, in `{ cat a; cat b; } > f`:
+ *
+ *     the shell opens f with O_TRUNC     OPEN             it is the opener
+ *     cat a writes and exits             WRITE, FLUSH     the shell still has a copy: no publish
+ *     cat b writes and exits             WRITE, FLUSH     likewise
+ *     the shell closes its copy          FLUSH            publishes both parts, and gets the result
+ *                                        RELEASE          frees the handle
+ *
+ * The unpublished data belongs to the inode, because all open files of this host see it. A handle only records whether
+ * it has a share in that data, and which error its program must still get. fs/mount/publish reports both to the
+ * handles; this directory never calls that one.
  */
 #pragma once
 
@@ -20,30 +36,30 @@
 
 /* Whether the path of an open(2) still led to the file that it got (locks/opened_path.h). */
 enum opened_path {
-    PATH_CONFIRMED,
+    PATH_CONFIRMED, /* the path was current, so locks are allowed */
     PATH_UNCHECKED, /* no read barrier has followed the open yet */
     PATH_DOUBTFUL,  /* the path may have been out of date, so locks are refused */
 };
 
 /* The role decides which content an open file sees after a replacement (reader.h). */
 enum role {
-    ROLE_TAILING_READER,
-    ROLE_READER,
-    ROLE_PROGRAM, /* a reader that is executed, or from whose mapping a process runs code */
+    ROLE_TAILING_READER, /* sees every change; so does each writer */
+    ROLE_READER,         /* keeps the old content */
+    ROLE_PROGRAM,        /* a reader that is executed, or from whose mapping a process runs code */
 };
 
 /* The changes through an open file that the next publish will send. */
 enum unsent {
-    UNSENT_NOTHING,
+    UNSENT_NOTHING,    /* all its changes of data are sent or dropped */
     UNSENT_TRUNCATION, /* only the O_TRUNC of the open */
-    UNSENT_WRITES,
+    UNSENT_WRITES,     /* written data, or a new length */
 };
 
 /* The report that the creator of a new file still owes to other hosts (unfinished.h). */
 enum owed {
-    OWES_NOTHING,
-    OWES_CLOSE,  /* their watchers might be waiting for CLOSE_WRITE */
-    OWES_FINISH, /* that too, and their readers might be waiting for the content */
+    OWES_NOTHING, /* no other host waits for this open file */
+    OWES_CLOSE,   /* their watchers might be waiting for CLOSE_WRITE */
+    OWES_FINISH,  /* that too, and their readers might be waiting for the content */
 };
 
 /* The processes that have written through an open file. They decide which close(2) publishes. */

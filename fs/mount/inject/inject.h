@@ -1,9 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Injection turns changes made on other hosts into kernel events for the watchers on this host
- * (docs/reference/filesystem.md, "Watching files"). If a change may have watchers, its injection is queued and runs after
- * the kernel's caches are invalidated. A worker process (injector.h) repeats the change on the mount, and ops_inject.c
- * answers from the state that is already committed.
+ * Injection turns changes made on other hosts into inotify events for the watchers on this host
+ * (docs/reference/filesystem.md, "Watching files").
+ *
+ * The kernel generates such events only for system calls made on this host. Invalidating its caches wakes no watcher,
+ * and FUSE has no message that does. So a worker process (injector.h) repeats the change on the mount, and ops_inject.c
+ * answers from the state that is already committed. For example, after another host has run `mv a b`:
+ *
+ *     mount                                      worker
+ *     invalidates the kernel's caches
+ *     queues the rename, as there may be watchers
+ *     gives the order                       ->   calls rename("a", "b")
+ *     shows it the old names, reports success
+ *     and changes nothing                   ->   the kernel generates MOVED_FROM and MOVED_TO
  *
  * A node's "face" is how the kernel sees it: as a file or as a directory. The kernel references a node while its
  * lookup count is above zero.

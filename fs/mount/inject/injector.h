@@ -98,7 +98,7 @@ int injector_start(const char *mountpoint, bool map_root);
 
 /* Sends a descriptor over a Unix socket. Returns false if the peer is gone. When the zygote receives one end of a
  * SOCK_SEQPACKET pair, it forks a worker that reads its orders from that socket. The worker first sends its own pidfd,
- * and then a inject_result for each inject_order. */
+ * and then an inject_result for each inject_order. */
 bool injector_send(int socket, int descriptor);
 
 /* Waits for the next descriptor and returns it. Returns -1 if the peer is gone or the message carried no descriptor. */

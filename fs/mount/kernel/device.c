@@ -49,10 +49,10 @@
 #define SETATTR_KILL_SUIDGID        (1u << 11) /* FATTR_KILL_SUIDGID */
 
 enum init {
-    INIT_AWAITED,
+    INIT_AWAITED,  /* libfuse has not replied to INIT yet */
     INIT_DIFFERS,  /* our reply differs from that of the previous process */
     INIT_ANSWERED, /* users.serving is still to be called */
-    INIT_DONE,
+    INIT_DONE,     /* requests are served */
 };
 
 struct device {

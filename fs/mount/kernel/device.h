@@ -1,7 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The connection to the kernel: polls /dev/fuse on the event loop and adds protocol features that libfuse 3.14
- * lacks.
+ * The connection to the kernel: polls /dev/fuse on the event loop and adds protocol features that libfuse 3.14 lacks.
+ *
+ * The kernel caches attributes and pages, so the mount must invalidate them when another host changes a file. It cannot
+ * simply do so on the event loop. An invalidation waits for the lock of each page, and the kernel holds such a lock
+ * while it waits for the loop to answer a READ. So threads send the invalidations (inval.h), and the replies that
+ * depend on them are held back (order.h). For example, when this host takes a lock after another host has written
+ * `state`:
+ *
+ *     replica                      mount                           kernel
+ *     event: state changed    ->   queues an invalidation
+ *     answer: lock granted    ->   holds the reply back
+ *                                  a thread invalidates       ->   drops the pages of state
+ *                                  replies                    ->   flock(2) returns
  */
 #pragma once
 

@@ -11,7 +11,7 @@
 enum job_state {
     JOB_RUNS, /* also if /proc does not show its processes */
     JOB_ZOMBIES, /* the search has found only zombies; it can miss a process that was forked meanwhile */
-    JOB_ENDED,
+    JOB_ENDED, /* the group has no process left */
 };
 
 /* Sets *out_member to a running process of the group, or to 0 if none was found. */

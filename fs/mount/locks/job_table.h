@@ -26,8 +26,8 @@
  * The serving process lists a slot, and frees it in any state but STOPPING. Both processes move it to STOPPING. All other
  * moves are the supervisor's. */
 enum slot_state {
-    SLOT_FREE,
-    SLOT_LISTED,
+    SLOT_FREE,     /* the slot describes no lock */
+    SLOT_LISTED,   /* it describes a lock, which the supervisor has not seen yet */
     SLOT_REFUSED,  /* the supervisor will send no signal */
     SLOT_TAKEN,    /* the supervisor knows the job */
     SLOT_STOPPING, /* the lock must not be released */

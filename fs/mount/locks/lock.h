@@ -1,8 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Implements flock and fcntl locks for the programs of this host. The locks apply on all hosts and belong to the
- * mount's session (docs/reference/locks.md, "Locks"). lease.h says what happens to locked descriptors when the session
- * ends.
+ * mount's session (docs/reference/locks.md, "Locks").
+ *
+ * Passing each request on to the ensemble would exclude other holders, but would not protect the data. The last
+ * holder's writes may still be unpublished, and the next holder's kernel may still cache the old pages. So an unlock
+ * first publishes this host's writes, and a grant is reported only after the invalidations. For example, with `flock
+ * lock ./increment`:
+ *
+ *     host A                                     host B
+ *     has the lock, and writes `counter`         asks for the lock, and is queued
+ *     publishes `counter` (unlock_flush.h)       hears of the change, and invalidates its pages
+ *     sends the unlock (release.h)               hears of the grant; flock(2) returns after that invalidation
+ *
+ * A host that is cut off loses its locks without being told. So it stops trusting them when its lease ends. lease.h
+ * says what happens to locked descriptors then, and stop_plan.h what happens to their jobs.
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rules of stop_plan.h.
+ * Computes the next signal for a job, and its time, from the lease and the unmount. stop_plan.h has the schedule.
  *
  * Invariant: the time of SIGKILL never moves later. So a job that has got SIGTERM ends even if the lease returns.
  */

@@ -24,9 +24,9 @@
 /*  RUNS -> TERMINATED -> KILLED
  *    \____________________/        */
 enum stop_phase {
-    STOP_RUNS,
-    STOP_TERMINATED,
-    STOP_KILLED,
+    STOP_RUNS,       /* the job has got no signal */
+    STOP_TERMINATED, /* it has got SIGTERM, and has time to end */
+    STOP_KILLED,     /* it has got SIGKILL, but may not have ended yet */
 };
 
 /* Starts zeroed. */

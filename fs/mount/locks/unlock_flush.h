@@ -13,10 +13,10 @@ struct unlock_flush_file;
 
 /* The next step of a flush; unlock_flush.c describes the steps. */
 enum unlock_flush_phase {
-    PHASE_WRITES,
-    PHASE_PAGES,
-    PHASE_ALL,
-    PHASE_DONE
+    PHASE_WRITES, /* nothing is published yet */
+    PHASE_PAGES,  /* the data from write(2) is on its way; mappings may have dirty pages */
+    PHASE_ALL,    /* the kernel has been told to write those pages back */
+    PHASE_DONE,   /* no step is left; only publishes may still be awaited */
 };
 
 /* The caller embeds this struct. The struct must stay alive until `done` or unlock_flush_cancel is called. */

@@ -1,7 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The mirror of a mount (the option mirror=, docs/using/mirrors.md). It keeps a copy of the whole subtree
- * current, shows that copy as mount->copy, and saves it. All functions accept a mount without a mirror.
+ * The mirror of a mount (the option mirror=, docs/using/mirrors.md). It keeps a copy of the whole subtree current,
+ * shows that copy as mount->copy, and saves it. So a host can read its files in an outage, even after a boot.
+ *
+ * Applying each event to that copy at once would not be enough, because an event can lack the new data. If the
+ * connection broke just then, the host would have neither the old content nor the new one. So there are two copies. For
+ * example, one transaction replaces a large file and a small one. The mount goes on showing both old files, while the
+ * next copy gets the events and fetches the large file. Then the mount switches to both new files in one step
+ * (mirroring.c).
+ *
+ * All functions accept a mount without a mirror.
  */
 #pragma once
 

@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The copy of a subtree that a mirror keeps in memory: all names, attributes, data and extended attributes. This module
- * does no I/O. It keeps the digests of the directories current (common/wire/digest.h), and lists what is still missing and
- * what has changed.
+ * does no I/O. It keeps the digests of the directories current (common/wire/digest.h), and lists what is still missing
+ * and what has changed.
+ *
+ * The mount's ordinary cache cannot do this job. It has only what programs have used, so in an outage it cannot tell a
+ * missing name from one that it has never asked for. A copy knows when it is whole. For example, an event says that a
+ * directory was moved into the subtree (copy_change.h). The copy lists that directory as missing until fill.h has
+ * fetched everything below it. Only then may the copy answer reads (answers.h) and be saved (saver.h).
  *
  * If memory runs out, a function sets copy->has_failed. The copy must then be freed.
  */

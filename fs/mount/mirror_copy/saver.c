@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The schedule of a mirror's saves.
+ * Loads a mirror's file at the start, and saves the shown copy at most once a second. A save waits for the first
+ * content of a new file. An unchanged copy is saved now and then too, because the age of the file counts from its last
+ * save.
  */
 #include "fs/mount/mirror_copy/saver.h"
 

@@ -1,6 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The nodes that this mount knows: those that the kernel references, and those in use here.
+ * The mount's cache of nodes. Asking a replica for each stat(2) and each name of a path would be slow, and would fail
+ * in an outage. A cache with a time limit would show old data until that limit, and be empty afterwards. So the replica
+ * adds a "promise" to its answer: it will report the node's changes. The mount trusts the node for as long as it has
+ * the promise.
+ *
+ * For example, the first `cat f` asks for the name (names.h), the attributes (this file) and the data (content.h,
+ * fetch.h). The second asks for nothing. When another host writes f, an event updates all three (changes/changes.h).
+ *
+ * An inode exists while the kernel references its node, or while the mount uses it.
  *
  * A node has two faces: it can appear as a file and as a directory. The kernel sees each face as a separate inode:
  * nodeid = (ino << 1) + face. The root of the mount is nodeid 1, whatever its ino. The file face may have further

@@ -59,7 +59,7 @@ struct kinode {
     uint64_t nodeid;
     struct handover_node *record; /* slot 0 shares the inode's record */
     int opens;
-    int readers;     /* the opens that are no tailing readers (publish/reader.h) */
+    int readers;     /* the opens that keep their version (publish/reader.h) */
     int nonblocking; /* the readers with O_NONBLOCK (files/recognized.h) */
     int programs;    /* the readers that execute the file */
     int writers;

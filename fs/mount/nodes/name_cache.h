@@ -111,9 +111,11 @@ bool name_cache_is_recalling(const struct mount *mount);
 /* ---- gates ---- */
 
 enum gate_state {
-    GATE_OPEN,
-    GATE_AWAITS_NAMES, /* ask again later */
-    GATE_AWAITS_INODES, /* wait as the reply to a lookup does (order.h), and then call name_cache_open_gate */
+    GATE_OPEN,         /* the kernel may cache the mode, and use the lent names */
+    GATE_AWAITS_NAMES, /* the kernel may have an outdated name; ask again later */
+    /* The names are correct, but their nodes may await invalidations. Wait as the reply to a lookup does (order.h), and
+     * then call name_cache_open_gate. */
+    GATE_AWAITS_INODES,
 };
 
 /* Unless the gate is open, the kernel must not cache the directory's attributes, and its GETATTR must wait. */
@@ -130,10 +132,10 @@ void name_cache_open_gate(struct mount *mount, const struct inode *dir, uint64_t
  *              | +---------------------------- lent again ----------------------------+  |
  *              +------------------------------- run out ---------------------------------+  */
 enum loan_state {
-    LOAN_LENT,
-    LOAN_RECALLED,
-    LOAN_ENDED,
-    LOAN_STATES,
+    LOAN_LENT,     /* the kernel may use the name, and it is correct */
+    LOAN_RECALLED, /* the kernel may still use it, but it may be wrong; the gate is closed */
+    LOAN_ENDED,    /* only calls that are under way can have used it */
+    LOAN_STATES,   /* their number */
 };
 
 /* mount->name_cache. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Applies the rules of prefetch.h to what programs do.
+ * Notices that a program is working through a directory or a tree, by counting its cache misses and its uses of nodes.
+ * It then marks what is worth fetching, by the rules of prefetch.h. prefetch_run.c sends the requests.
  */
 #include "fs/mount/nodes/prefetch_internal.h"
 

@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fetches what prefetch.c wants, within the limits, and keeps it for a while.
+ * Sends the requests for reading ahead, and keeps their results in the cache until programs use them.
+ *
+ * Asking for everything at once would slow down the program that it is meant to help, because that program's next
+ * request waits behind all answers in flight. So only a window of bytes is in flight, and unread data may take only a
+ * part of the cache. The kernel does not reference a node that was fetched ahead, so its inode would be freed at once.
+ * Each prefetch therefore holds the children of its directory, until KEEP_MS after its last use.
  *
  * Invariant 1: only the two timers and prefetches_drop free a prefetch.
  * Invariant 2: inode->ahead.unread_bytes is 0 unless a prefetch holds the inode.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Helpers that the handlers of FUSE requests share.
+ * The steps that the handlers of FUSE requests share: they find the inode of a request, check names, build the entries
+ * of replies, and hold a reply back until the kernel's caches are current.
  */
 #include "fs/mount/ops/ops.h"
 

@@ -3,6 +3,16 @@
  * The handlers of FUSE requests, and the helpers that they share. dispatch.c chooses the handler; the declarations
  * below are grouped by file.
  *
+ * A handler cannot just forward its request to the replica. The kernel has already resolved the path and checked the
+ * permissions, from a cache that may lag behind other hosts. And after the reply, the program will read from the
+ * kernel's caches again. So a change has three steps. For example, `rm dir/f` (ops_name.c):
+ *
+ * 1. It sends the removal, on the condition that the path is still as the kernel saw it (path_check.h).
+ * 2. It updates the mount's cache from the answer.
+ * 3. It replies once the kernel's caches have all earlier changes (order.h).
+ *
+ * Reads are answered from the cache if possible, and writes only collect data (publish.h). ops_open.c explains OPEN.
+ *
  * libfuse calls every handler on the loop's thread, with the struct mount as userdata. A handler answers its request
  * exactly once, now or later.
  *

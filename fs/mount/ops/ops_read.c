@@ -5,7 +5,7 @@
  *
  * Unpublished appends are the exception. Another host's append might be committed first and take their offset. A
  * program that follows the file would then see some lines twice and miss others. So a read of such bytes publishes them
- * first, and new appends wait until the read is answered. A tailing reader that reads each line at once would thus limit the
+ * first, and new appends wait until the read is answered. A program that reads each line at once would thus limit the
  * writer to one line per commit. So its next read is delayed while appends keep coming. In an outage the appends are
  * hidden instead, so that the rest of the file stays readable.
  *

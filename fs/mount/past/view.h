@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The view of the past. In each directory DIR that a history covers, DIR/.quorumfs/at/MOMENT shows DIR as it was at
- * that moment (docs/using/history.md, "Earlier versions in a mount"). The view is read-only and appears in no listing of the
- * tree.
+ * that moment (docs/using/history.md, "Earlier versions in a mount"). The view is read-only and appears in no listing
+ * of the tree.
+ *
+ * The view cannot use the mount's inodes. They hold one state for each ino, and never go back to an older one. But
+ * `diff .quorumfs/at/8101/f f` needs two states of one node at once. So the view has its own nodes and nodeids
+ * (view_node.h), and its own handlers. In that example the lookup of 8101 fixes the moment (view_moments.c), and the
+ * lookup of f asks the replica for that path at that moment (view_past.c).
  */
 #pragma once
 

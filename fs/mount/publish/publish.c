@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Collects local changes that the tree does not have yet. publish_run.c decides when they are sent.
+ * Collects local changes that the tree does not have yet. publish_run.c sends them.
  *
  *            change                publish_now
  *   (none) ---------> pending ------------------> in flight --answer--> (none)
  *                        ^                            | change
  *                        +----- answer ------- in flight + pending
+ *
+ * - pending: only this host has the change, and further writes join it.
+ * - in flight: the change is queued or sent, and takes no more writes. It may be committed already.
+ * - in flight + pending: later writes form a second change, which is built on the first and waits for its answer.
  *
  * Invariant 1: inode->publish exists exactly while there is something pending or in flight.
  * Invariant 2: at most one patch of an inode is in flight, so that patches are applied in order.

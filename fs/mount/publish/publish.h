@@ -1,9 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Publishes the local changes of inodes, each as one log entry.
+ * Collects this host's changes of a file, and "publishes" them to all hosts as one log entry.
  *
- * An inode has at most one patch in flight and one pending patch, which collects later changes. Programs on this
- * host see both, in that order, on top of the committed data.
+ * Programs replace a file in several steps: O_TRUNC, some writes, a close. If each step were a log entry, other hosts
+ * would read an empty or half-written file, and a crash would leave it that way. Each write(2) would also wait for a
+ * commit. So the steps only add to a "patch" in memory (patch.h). For example, `echo new > f`:
+ *
+ *     OPEN, O_TRUNC   publish_truncate_at_open   the pending patch is "truncate to 0"
+ *     WRITE           publish_write              it is "truncate to 0, `new` at 0"; write(2) returns at once
+ *     FLUSH           publish_now                it is in flight, as one WriteOp (send.c); close(2) waits
+ *     the answer      publish_answered           the cache gets the new content; close(2) returns the result
+ *
+ * Other hosts see the old content until the commit, and then all of the new one. A patch that is too large for one
+ * entry is first sent to an upload that no reader sees, and the entry only names that upload (upload.h).
+ *
+ * A publish starts at a close (files/handle.h), at fsync(2), and before an unlock (locks/unlock_flush.h). A timer
+ * starts one for appends, and with the option publish_after. If a publish fails, its patch is dropped and the file
+ * keeps its old content. The error goes to the waiting call, or else to a later call through the writer's open file.
+ *
+ * An inode has at most one patch in flight and one pending patch, which collects later changes. Programs on this host
+ * see both, in that order, on top of the committed data (publish_view.c, stat.h). A program that was already reading
+ * keeps the old content across a replacement (reader.h).
  *
  * A "conditional" change takes effect only if the file's data still has a given version number (writer.h).
  */

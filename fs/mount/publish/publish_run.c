@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends or drops pending changes, and reports the outcome to their waiters.
+ * Takes a change from pending to its outcome: queues it, sends it (send.c), applies the answer to the cache and calls
+ * its waiters. A failure can drop later writes too, because their offsets may refer to the lost content. The timer at
+ * the end of this file publishes files that stay open.
  */
 #include "fs/mount/publish/publish_internal.h"
 

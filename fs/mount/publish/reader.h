@@ -2,8 +2,9 @@
  *
  * Joins open files to their kernel inodes (kinodes), and moves readers on from old versions (nodes/version.h).
  *
- * An open file is a reader or a tailing reader. A tailing reader sees every change, and so do all open files that share its kinode.
- * Writers are tailing readers. So are all open files with the option versions=off, and those of recognized.h.
+ * An open file is a "reader", which keeps its content when the file is replaced, or a "tailing reader", which sees
+ * every change. So do all open files that share a kinode with a tailing reader. Writers count as tailing readers. So do
+ * all open files with the option versions=off, and those of files/recognized.h.
  */
 #pragma once
 

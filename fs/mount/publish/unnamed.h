@@ -9,6 +9,8 @@
  *     (none) --open--> unnamed --link--> being named --done--> an ordinary file
  *                         |   ^               |
  *                      forgotten +--- refused --+
+ *
+ * While the file is unnamed, nothing is published. While it is being named, the entry that creates it is in flight.
  */
 #pragma once
 

@@ -33,11 +33,12 @@
  *
  * Each state returns to FIRST with the thread's next request, or when the thread is seen in another system call. */
 enum attempt {
-    ATTEMPT_FIRST,
-    ATTEMPT_UNASKED,
-    /* The kernel skips the lookup if the path ends in a bind mount, /proc/PID/fd or a file handle. */
+    ATTEMPT_FIRST,   /* the kernel would repeat the call after ESTALE */
+    ATTEMPT_UNASKED, /* it has probably begun its second try for a reason of its own */
+    /* The mount has asked for a second try, which has looked up no file so far.
+     * The kernel skips that lookup if the path ends in a bind mount, /proc/PID/fd or a file handle. */
     ATTEMPT_SAME_PATH,
-    ATTEMPT_LOOKED_UP,
+    ATTEMPT_LOOKED_UP, /* the second try has looked its file up again */
 };
 
 /* The state of one thread. Starts zeroed. */

@@ -3,6 +3,18 @@
  * A task is a kernel request that waits for something: an answer from the replica, a publish, a fetch, or the
  * invalidations that must precede its reply (order.h). A task ends exactly once, with a fuse_reply_* and task_end.
  *
+ * A handler must not block, because one thread serves all programs. A plain callback is not enough either. While a
+ * request waits, its program can get a signal, its deadline can pass, or the mount can end, and each of these must find
+ * the request and answer it once. So all waits go through a task, and a handler is a chain of functions. For example,
+ * for a LOOKUP:
+ *
+ *     task_new       takes over the request
+ *     task_look_up   sends a call and returns to the loop; the answer calls the next function
+ *     task_reply     waits for the invalidations of earlier changes, and calls the last function
+ *     task_end       follows that function's fuse_reply_entry
+ *
+ * The other modules of this directory make sure that the path of a request is still current (path_check.h).
+ *
  * A signal to the caller (INTERRUPT) ends the wait with EINTR unless an answer is expected soon. A call that was
  * already sent is cancelled first. The caller then gets the outcome of that call, which may be a success.
  *
