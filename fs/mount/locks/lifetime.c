@@ -5,7 +5,7 @@
  *   (task) --made--> living --its owner ends--> held --> ended --> flushing --> ending --sent--> (none)
  *
  * A node may be a lock, so this host's writes are published while it is flushing. It leaves any state if somebody
- * removes it, or if the session is lost.
+ * removes it, or if the session is lost. struct lifetimes has a list for each state, and says what is true in it.
  *
  * Invariant: inode->owned exists in all five states, and holds a reference. The reference keeps
  * the node's promise, so the replica reports any removal.

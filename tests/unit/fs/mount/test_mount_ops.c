@@ -292,6 +292,27 @@ TEST_F(a_lookup_that_is_repeated_for_an_outdated_dentry_is_no_second_try)
     assert_int_equal(look_up_dir(), DIR_NODEID);
 }
 
+TEST_F(the_alias_of_another_thread_does_not_count_as_a_returned_offer)
+{
+    move_dir();
+    assert_int_equal(look_up_dir(), DIR_NODEID);
+    env.tid--;
+    assert_int_equal(look_up_dir(), DIR_NODEID);
+    assert_true(inode_is_alias(look_up_dir()));
+    env.tid++;
+    assert_true(inode_is_alias(look_up_dir()));
+}
+
+TEST_F(entering_a_moved_directory_proves_nothing_about_a_later_move)
+{
+    move_dir();
+    (void)look_up_dir();
+    ops_moved_offer(dir, 77); /* Another thread finds it in a third place. */
+    ops_getattr(fixture_request("stat"), DIR_NODEID, NULL);
+    expect_events("stat -> OK");
+    assert_true(ops_moved_is_elsewhere(mount, dir, 77));
+}
+
 /* ---- READDIRPLUS: a listing that cannot go on reports an error and never its end ---- */
 
 #define CHILDREN    5u
