@@ -234,8 +234,8 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
     if (inode->attr.data_bytes > old_bytes) {
         readers_tell_lengths(mount, inode);
     } else {
-        readers_catch_up(mount,
-                         inode); /* An answer may have brought the length before the event. */
+        /* An answer may have brought the length before the event. */
+        readers_catch_up(mount, inode);
     }
     if (was_linked && inode->name != NULL) {
         /* Forget the file's recorded name, because the missed changes might have removed that hard link. */
