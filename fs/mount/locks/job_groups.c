@@ -17,11 +17,13 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <utlist.h>
 
 #include "common/base/clock.h"
+#include "fs/mount/base/process.h"
 
 /* A pass usually finds all groups, because /proc lists a child after its parent unless the pids have wrapped. */
 #define PASSES_MAX 8u
@@ -84,6 +86,31 @@ bool job_group_signal(struct job_groups *groups, struct job_group *group, int nu
     return is_current(groups, group) && killpg(group->id, number) == 0;
 }
 
+static bool is_stopped(pid_t pid)
+{
+    char status[256];
+    return process_read_file(pid, "status", status, sizeof status) &&
+           strstr(status, "\nState:\tT") != NULL;
+}
+
+void job_group_note_caller(struct job_group *group)
+{
+    pid_t parent = process_family(group->id).parent;
+    if (group->caller == 0 && parent > 1 && !is_stopped(parent)) {
+        group->caller = parent;
+    }
+}
+
+void job_group_continue_caller(const struct job_group *group)
+{
+    for (pid_t pid = group->caller;
+         pid > 1 && is_stopped(pid) && !job_has_started_after(pid, group->since_ms);) {
+        pid_t parent = process_family(pid).parent;
+        (void)kill(pid, SIGCONT);
+        pid = parent;
+    }
+}
+
 bool job_group_has_ended(struct job_groups *groups, struct job_group *group)
 {
     pid_t member = 0;
@@ -132,6 +159,7 @@ struct job_group *job_groups_add(struct job_groups *groups, pid_t id, uint64_t s
 
 static void group_free(struct job_groups *groups, struct job_group *group)
 {
+    job_group_continue_caller(group);
     set_armed(group, false);
     if (group->ends[0] >= 0) {
         (void)close(group->ends[0]);

@@ -27,6 +27,7 @@ struct job_group {
     bool had_only_zombies;    /* at the last look */
     struct job_group *parent; /* a process of that group has started this one's leader; or NULL */
     bool is_linked;           /* the present scan has confirmed `parent` */
+    pid_t caller;             /* see job_group_note_caller; or 0 */
 
     /* The caller sets these. */
     uint32_t locks;
@@ -69,6 +70,12 @@ bool job_group_arm(struct job_group *group);
 
 /* Sends the signal, unless the group has ended. Returns true if a process has got it. */
 bool job_group_signal(struct job_groups *groups, struct job_group *group, int number);
+
+/* A caller such as su(1) stops itself when its child is halted, and would stay so for ever. The first function notes the
+ * parent of the group's leader before a halt, unless it is stopped already. The second continues it, and its own callers,
+ * if they have stopped since. */
+void job_group_note_caller(struct job_group *group);
+void job_group_continue_caller(const struct job_group *group);
 
 /* True if the group has no process but zombies. It takes two calls to prove that there are only zombies. */
 bool job_group_has_ended(struct job_groups *groups, struct job_group *group);

@@ -188,6 +188,7 @@ static void look_at_jobs(struct stopper *stopper)
     {
         has_strict = has_strict || job_group_is_strict(group);
         group->has_processes = false;
+        job_group_continue_caller(group);
     }
     if (has_strict) {
         (void)job_groups_scan(&stopper->groups);
@@ -238,6 +239,7 @@ static void halt_jobs(struct stopper *stopper)
         DL_FOREACH2(stopper->groups.first, group, next)
         {
             if (group->awaits_signal && job_group_is_strict(group)) {
+                job_group_note_caller(group);
                 is_needed = job_group_signal(&stopper->groups, group, SIGSTOP) || is_needed;
             }
         }
