@@ -52,6 +52,16 @@ play()
 }
 
 # bats test_tags=large
+@test "a script that has called its job through su goes on after the job's end" {
+    play callers_go_on
+}
+
+# bats test_tags=large
+@test "a job that is being stopped cannot give up its lock through a new descriptor" {
+    play unlocks_after_close
+}
+
+# bats test_tags=large
 @test "after an unmount, a job that ignores SIGTERM has 20 s, and keeps its lock meanwhile" {
     play unmount_kills
 }

@@ -120,6 +120,41 @@ def stop_in_order(world):
     assert 'job_killed' not in log(host)
 
 
+def callers_go_on(world):
+    """su stops itself when its child is halted. Further processes make the halt last long enough."""
+    subprocess.run('for i in $(seq 300); do sleep 1000 & done', shell=True, check=True, stdout=subprocess.DEVNULL)
+    host = world.host('jobs', 1, PATIENT)
+    job, = start_all(host, {'under-su': f'su nobody -s /bin/bash -c \'{MKDIR}{WORK}\'; touch {T}/went-on'}).values()
+    host.holder.terminate()
+    job.process.wait(PATIENCE)
+    assert os.path.exists(f'{T}/went-on')
+
+
+def unlocks_after_close(world):
+    """The job answers SIGTERM by closing its file, and unlocking it through a new descriptor."""
+    host = world.host('jobs', 1, PATIENT)
+    write(f'{T}/again.py', b'''import contextlib, fcntl, os, signal, time
+def again(*_):
+    with contextlib.suppress(OSError):
+        first.close()
+    with contextlib.suppress(OSError):
+        fcntl.lockf(open(os.environ["LOCK"], "a"), fcntl.LOCK_UN)
+    open(os.environ["T"] + "/tried", "w")
+signal.signal(signal.SIGTERM, again)
+first = open(os.environ["LOCK"], "a")
+fcntl.lockf(first, fcntl.LOCK_EX)
+open(os.environ["T"] + "/locked", "w")
+time.sleep(1000)''')
+    job = Job(host, 'locks/file', f'exec {sys.executable} {T}/again.py')
+    wait_until(lambda: os.path.exists(f'{T}/locked'), 'the job has its lock')
+    host.holder.terminate()
+    wait_until(lambda: os.path.exists(f'{T}/tried'), 'the job has tried to unlock')
+    with open(f'{world.near.root}/locks/file', 'a') as file:
+        assert error_of(fcntl.lockf, file, fcntl.LOCK_EX | fcntl.LOCK_NB) == errno.EAGAIN
+    assert not job.has_ended()
+    job.kill()
+
+
 def unmount_kills(world):
     host = world.host('jobs', 1, PATIENT)
     job, = start_all(host, {'deaf': MKDIR + DEAF}).values()

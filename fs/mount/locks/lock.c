@@ -430,7 +430,12 @@ void lock_release_dead(struct mount *mount, struct handle *handle, const struct 
         return;
     }
     if (noted->held.count == 0) {
-        release_begin(owner_take(handle, wanted->space, wanted->owner), RELEASE_BEHIND_WRITES);
+        struct release *last = owner_take(handle, wanted->space, wanted->owner);
+        if (owner_has_dead_lock(handle->inode, wanted->space, wanted->owner)) {
+            last->lock.start = wanted->start; /* The ranges of its other descriptors stay. */
+            last->lock.end = wanted->end;
+        }
+        release_begin(last, RELEASE_BEHIND_WRITES);
         return;
     }
     /* Without memory, the range stays locked until the close. */

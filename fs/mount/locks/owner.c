@@ -265,6 +265,20 @@ void owner_replace_dead(struct inode *inode, const struct lock_wanted *wanted)
     }
 }
 
+/* Unless `only` is NULL, only the locks of its owner count. */
+static bool has_stopping(struct mount *mount, const struct release *list, const struct inode *inode,
+                         const struct lock_wanted *only)
+{
+    for (; list != NULL; list = list->next) {
+        bool is_asked =
+            only == NULL || (list->lock.space == only->space && list->lock.owner == only->owner);
+        if (list->inode == inode && is_asked && job_claim_is_stopping(mount, &list->claim)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool owner_may_unlock(struct mount *mount, const struct inode *inode,
                       const struct lock_wanted *wanted)
 {
@@ -281,24 +295,17 @@ bool owner_may_unlock(struct mount *mount, const struct inode *inode,
             return false;
         }
     }
-    return true;
-}
-
-static bool has_stopping(struct mount *mount, const struct release *list, const struct inode *inode)
-{
-    while (list != NULL && (list->inode != inode || !job_claim_is_stopping(mount, &list->claim))) {
-        list = list->next;
-    }
-    return list != NULL;
+    /* A close may have left the lock there. */
+    return !has_stopping(mount, mount->locks->releases, inode, wanted);
 }
 
 bool owner_is_stopping(struct mount *mount, const struct inode *inode)
 {
     const struct handle *handle = inode->handles;
-    while (handle != NULL && !has_stopping(mount, handle->locks, inode)) {
+    while (handle != NULL && !has_stopping(mount, handle->locks, inode, /* only */ NULL)) {
         handle = handle->next;
     }
-    return handle != NULL || has_stopping(mount, mount->locks->releases, inode);
+    return handle != NULL || has_stopping(mount, mount->locks->releases, inode, /* only */ NULL);
 }
 
 void owner_release_strict(struct mount *mount)
