@@ -168,6 +168,19 @@ version()
     run -1 grep -r -e -secret web1.log 1
 }
 
+@test "an agent that starts with a broken file of values shows no installed secret" {
+    own_values 'password = first-secret'
+    version conf.qtmpl 'pass "{{ password }}"'
+    send --no-hosts
+    settle web1 "values = $T/values"
+    end_process "$AGENT"
+    own_values 'pasword = second-secret'
+    start web1 "values = $T/values" 'health = cat web1/conf; false'
+    reports web1 '.state == "refused"'
+    wait_for 20 grep 'the service is unhealthy' web1.log
+    run -1 grep -r -e -secret web1.log 1
+}
+
 @test "a rollback after a rotation gives the host its own file back, with the new secret" {
     own_values 'password = first'
     version conf.qtmpl '{{ password }}'

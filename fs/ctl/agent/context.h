@@ -18,6 +18,8 @@ struct context {
     struct shell shell;
     /* Each secret of the host's values that this process has seen, as in mask.h; NULL without that file. */
     struct omap *secrets;
+    /* No version could be rendered yet, so the installed files may have secrets that `secrets` lacks. */
+    bool may_lack_secrets;
     bool has_history; /* the path had one at the last query, so the agent reports */
     /* A command has run `rollout wait --undo` (fs/ctl/watch/rollback_service.h). */
     bool is_rollback_service;

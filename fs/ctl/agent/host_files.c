@@ -169,6 +169,7 @@ static enum agent_result prepare(struct host_files *files, const struct state *s
     /* The other thread has a map of its own, because the loop goes on relaying output. */
     if (install->secrets != NULL) {
         omap_take(files->context->secrets, install->secrets);
+        files->context->may_lack_secrets = !install->has_committed && install->problem.len != 0;
     }
     if (is_done) {
         return AGENT_OK;

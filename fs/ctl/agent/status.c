@@ -105,7 +105,10 @@ bool status_set_trouble(struct status *status, const struct agent *agent,
                        now.crashed != last->crashed || now.unproven != last->unproven ||
                        now.checks_health != last->checks_health;
 
-    if (now.health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
+    if (now.health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY && context->may_lack_secrets) {
+        static const char hidden[] = "its output is hidden until the templates can be rendered";
+        set_output(&now, (const uint8_t *)hidden, strlen(hidden));
+    } else if (now.health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
         set_masked_output(&now, context->secrets, &service->why);
     } else {
         set_output(&now, edited->data, MIN(edited->len, sizeof now.output));
