@@ -527,6 +527,7 @@ static void end_barrier(struct task *task, bool is_current)
     struct walk *walk = task->walk;
     task->walk = NULL;
     task->call_ms = 0;
+    walk->change.ends[0] = NULL; /* An open would take it for the end of its path. */
     (void)retry_step(
         task->mount, walk,
         (struct attempt_event){.kind = is_current ? ATTEMPT_SYNCED : ATTEMPT_NOT_SYNCED});

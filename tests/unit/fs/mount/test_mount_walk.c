@@ -207,3 +207,29 @@ TEST_F(a_removal_insists_on_the_directory_that_the_kernel_has_seen_unless_that_i
         expect_events("request -> OK");
     }
 }
+
+static void check_open(struct task *task)
+{
+    if (path_check_open(task, FOR_ANYTHING)) {
+        task_reply_ok(task);
+    }
+}
+
+TEST_F(an_open_confirms_its_last_name_also_after_a_barrier_of_its_second_try_has_failed)
+{
+    mount->name_cache->is_on = false;
+    inode_set_name(file, root->ino, "f", 1);
+    refuse(FOR_ANYTHING);
+    retry_begin_lookup(request(NULL), root, task_reply_ok);
+    answer_error("sync", ERR_TIMEOUT);
+    expect_events("sync; request -> OK");
+    look_up(root, "f", file);
+    root->names.lost_mark = ++mount->change_count; /* as after a reconnect */
+
+    struct task *open = request(file);
+    open->fi.flags = O_WRONLY;
+    retry_take(open, &(struct walk_change){.ends = {file}});
+    path_check_settle(open, check_open);
+    answer_ok("lookup", .attr = &file->attr);
+    expect_events("lookup; request -> OK");
+}
