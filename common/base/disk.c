@@ -84,7 +84,9 @@ int disk_replace(const char *path, const void *bytes, size_t len)
 
 int disk_prepare(int dir_fd, const char *next, const void *bytes, size_t len)
 {
-    (void)unlinkat(dir_fd, next, 0);
+    if (unlinkat(dir_fd, next, 0) != 0 && errno != ENOENT) {
+        return -1;
+    }
     int fd = openat(dir_fd, next, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0) {
         return -1;

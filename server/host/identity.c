@@ -213,13 +213,16 @@ enum err identity_save(const char *data, const struct replica_identity *identity
                        struct buffer *error)
 {
     const struct data_path path = data_path(data, "identity");
+    const struct data_path next = data_path(data, "identity.new");
     struct buffer text = {0};
     enum err err = print_identity(identity, &text);
 
     if (err != ERR_OK) {
         (void)buffer_printf(error, "cannot write %s: %s", path.text, err_text(err));
-    } else if (disk_replace(path.text, text.data, text.len) != 0) {
-        err = failed(error, "write", path.text, errno);
+    } else if (disk_prepare(AT_FDCWD, next.text, text.data, text.len) != 0) {
+        err = failed(error, "write", next.text, errno);
+    } else if (disk_switch(AT_FDCWD, next.text, path.text) != 0) {
+        err = failed(error, "replace", path.text, errno);
     }
     buffer_done(&text);
     return err;

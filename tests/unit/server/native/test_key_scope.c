@@ -191,7 +191,7 @@ TEST_BOTH_KEYS(no_operation_leaves_the_directory_of_its_key)
         ROW(lock, LOCK_OP(.ino = bound.ino[IN_DIR], .end = UINT64_MAX,
                           .type = WIRE__LOCK_TYPE__LOCK_TYPE_READ,
                           .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK)),
-        ROW(upload, UPLOAD_OP(.upload = 1, .append = wire_text("x")),
+        ROW(stage, UPLOAD_OP(.upload = 1, .append = wire_text("x")),
             .read_only = ERR_KEY_READ_ONLY),
         ROW(cancel, WIRE(CancelOp, cancel_op, .sequence = 0), .inside = ERR_INVALID),
         ROW(refused, WIRE(RefusedOp, refused_op, )),
