@@ -33,7 +33,7 @@ void upload_window_refresh(struct upload_window *window, uint64_t now_ms);
 uint64_t upload_window_bytes(const struct upload_window *window);
 /* Returns the size of the next part, at most DATA_CHUNK_BYTES. */
 size_t upload_window_part_bytes(const struct upload_window *window);
-/* The same for a UploadOp. Its parts are large enough that `all_bytes` fit into one upload. */
+/* The same for an UploadOp. Its parts are large enough that `all_bytes` fit into one upload. */
 size_t upload_window_step_bytes(const struct upload_window *window, uint64_t all_bytes);
 /* True if so much data may go as one command instead of parts. */
 bool upload_window_fits(const struct upload_window *window, uint64_t bytes);

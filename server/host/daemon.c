@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The replica process. It gives the replica one iteration in each iteration of the event loop.
+ * The replica process. It calls replica_iteration once in each pass of the event loop.
  *
  * Invariants:
  *   1. Before the loop blocks, three things happen in this order: received frames whose processing was put off are

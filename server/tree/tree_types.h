@@ -218,7 +218,7 @@ struct tree_quota_excess {
 enum pin_change {
     PIN_CHANGED, /* all hosts */
     PIN_BEGUN,   /* a deploy has pinned the present state, so the pinned hosts have nothing to do */
-    PIN_WIDENED, /* an upload concerns only the hosts that it admits */
+    PIN_WIDENED, /* a stage concerns only the hosts that it admits */
 };
 
 /* The outcome of one command. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Uploads the long data of large requests. The network layer cuts the data out and delivers it before the rest of the
- * request (server/net/large_request.h). Each piece is proposed at once and stored in a "upload", a temporary area of the
+ * request (server/net/large_request.h). Each piece is proposed at once and stored in an "upload", a temporary area of the
  * session in the tree. The request's command later refers to that upload. Uploaded data is invisible to clients, so
  * proposing it early does not affect the order of requests. A request takes its place in that order only when its
  * remaining fields arrive.

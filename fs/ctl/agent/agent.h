@@ -24,8 +24,8 @@
  *     REPORTING        "refused 120, runs 100"                 100          100
  *
  * Only SIGHUP or a restart makes the agent try 120 again. If it dies during the round, the next process finds the open
- * transaction, and begins with RESTORING. If the service was just as unhealthy before the round, the new files stay,
- * because they may be a part of the fix. Without `installs` there is no transaction: the rollback runs `exec` with the
+ * transaction, and begins with RESTORING. If only the probe fails, and the service was as unhealthy before, the new
+ * files stay, because they may be a part of the fix. Without `installs` there is no transaction: the rollback runs `exec` with the
  * previous version (kept.h).
  *
  * That was the host's own rollback, which changes nothing in the tree. A deploy's rollback (fs/ctl/deploy/deploy.h) is
@@ -77,7 +77,8 @@ struct agent_config {
  *   4. roll back  RESTORING -> CLEANING -> PREPARING_BACK -> RELOADING_BACK -> PROVING_BACK -> ABORTING
  *   5. end        REPORTING -> RELEASING -> IDLE or ENDED
  *
- * A failure leads to row 4: to RESTORING if a transaction is open, and otherwise to CLEANING. The three states with BACK
+ * A failure leads to row 4: to RESTORING if a transaction is open, and otherwise to CLEANING. Only a reload or commit
+ * that will be tried again skips that row, and leaves the transaction open. The three states with BACK
  * follow only if the service may have loaded the failed version. A state lasts as long as its action. */
 enum agent_state {
     /* The agent knows nothing of the host yet. An earlier process may have left its transaction open. */
@@ -180,7 +181,8 @@ enum agent_rollback {
     /* It has the content of commits.previous. A host that was offline during a deploy's rollback finds no pin, and
      * has only this sign. It still refuses the version if that kills the unit. */
     AGENT_ROLLBACK_GUESSED,
-    /* A pin takes back the version that the host runs (agent_version.rollback_zxid). */
+    /* A pin takes back the version that the host runs (agent_version.rollback_zxid). A pin without a mark does that
+     * too, as after a deploy has died. */
     AGENT_ROLLBACK_MARKED,
 };
 

@@ -33,13 +33,13 @@
 #define QUICK_REPORTS_MAX 100u
 
 static const enum deploy_action actions[] = {
-    [MACHINE_LOCKING] = DO_PIN,    [MACHINE_SURVEYING] = DO_POLL,
-    [MACHINE_CLEARING] = DO_CLEAR, [MACHINE_REBASING] = DO_PIN,
-    [MACHINE_SETTLING] = DO_POLL,  [MACHINE_CHANGING] = DO_CHANGE,
-    [MACHINE_RELEASING] = DO_PIN,  [MACHINE_WATCHING] = DO_POLL,
-    [MACHINE_COMMITTING] = DO_PIN, [MACHINE_ROLLING_BACK] = DO_ROLL_BACK,
-    [MACHINE_RETURNING] = DO_POLL, [MACHINE_UNPINNING] = DO_PIN,
-    [MACHINE_RESUMING] = DO_PIN,   [MACHINE_INQUIRING] = DO_POLL,
+    [MACHINE_LOCKING] = DO_PIN,      [MACHINE_SURVEYING] = DO_POLL,
+    [MACHINE_CLEARING] = DO_CLEAR,   [MACHINE_REBASING] = DO_PIN,
+    [MACHINE_SETTLING] = DO_POLL,    [MACHINE_CHANGING] = DO_CHANGE,
+    [MACHINE_UPDATING_PIN] = DO_PIN, [MACHINE_WATCHING] = DO_POLL,
+    [MACHINE_COMMITTING] = DO_PIN,   [MACHINE_ROLLING_BACK] = DO_ROLL_BACK,
+    [MACHINE_RETURNING] = DO_POLL,   [MACHINE_UNPINNING] = DO_PIN,
+    [MACHINE_RESUMING] = DO_PIN,     [MACHINE_INQUIRING] = DO_POLL,
     [MACHINE_ENDED] = DO_EXIT,
 };
 
@@ -119,11 +119,11 @@ static Wire__RolloutOp *op_of_state(struct machine *machine)
         /* Without a stage the pin stays as it is, but the replicas wake its hosts, and each of them reports. */
         op->stage = machine->calls_roll ? NULL : describe_stage(machine);
     }
-    if (state == MACHINE_RELEASING || state == MACHINE_COMMITTING) {
+    if (state == MACHINE_UPDATING_PIN || state == MACHINE_COMMITTING) {
         op->change_zxid = machine->state_zxid;
         op->same_session = is_stage_live(machine);
     }
-    if (state == MACHINE_RELEASING && is_last_stage(machine) && !machine->is_baking) {
+    if (state == MACHINE_UPDATING_PIN && is_last_stage(machine) && !machine->is_baking) {
         op->advances = PLANT(LAST_STAGE_MOVES_PIN, true, !is_stage_live(machine));
     } else if (state == MACHINE_REBASING) {
         op->advances = !machine->is_untested;
@@ -352,7 +352,7 @@ static enum machine_state begin_stage(struct machine *machine, uint32_t stage)
         return after_error(machine, err);
     }
     tell(machine, NEWS_STAGE_BEGINS);
-    return MACHINE_RELEASING;
+    return MACHINE_UPDATING_PIN;
 }
 
 static enum machine_state after_release(struct machine *machine, uint64_t zxid)
@@ -418,7 +418,7 @@ static enum machine_state watch(struct machine *machine, const struct machine_ev
         machine->is_baking = true;
         machine->until_ms = machine->now_ms + bake_ms;
         tell(machine, NEWS_BAKE_BEGINS);
-        return machine->feature_level >= FEATURE_STAGES ? MACHINE_RELEASING : MACHINE_WATCHING;
+        return machine->feature_level >= FEATURE_STAGES ? MACHINE_UPDATING_PIN : MACHINE_WATCHING;
     }
     /* A host that has come late proves nothing until it has baked too. */
     bool is_baked = event->synced_ms >= machine->until_ms && verdict->proven_ms >= bake_ms;
@@ -433,7 +433,7 @@ static enum machine_state watch(struct machine *machine, const struct machine_ev
         return MACHINE_WATCHING;
     } else if (bakes && PLANT(SILENCE_PASSES_BAKE, false, !machine->calls_roll)) {
         machine->calls_roll = true;
-        return MACHINE_RELEASING;
+        return MACHINE_UPDATING_PIN;
     }
     return end_stage(machine);
 }
@@ -555,7 +555,7 @@ static enum machine_state after_success(struct machine *machine, const struct ma
     case MACHINE_CHANGING:
         /* If nothing is new, no host needs to be held back. */
         return begin_stage(machine, machine->is_untested ? 1 : policy_stage_count(machine->policy));
-    case MACHINE_RELEASING:
+    case MACHINE_UPDATING_PIN:
         return after_release(machine, event->zxid);
     case MACHINE_RESUMING:
         return after_resume(machine, event->zxid);

@@ -15,8 +15,8 @@
  * complete the rollback that its hosts have begun. */
 #define MACHINE_CONTACT_MS 60000u
 
-/*   a deploy       LOCKING -> SURVEYING -> SETTLING -> CHANGING -> RELEASING <-> WATCHING -> COMMITTING -> ENDED
- *   its failure    RELEASING, WATCHING or COMMITTING -> ROLLING_BACK -> REBASING -> RETURNING -> UNPINNING -> ENDED
+/*   a deploy       LOCKING -> SURVEYING -> SETTLING -> CHANGING -> UPDATING_PIN <-> WATCHING -> COMMITTING -> ENDED
+ *   its failure    UPDATING_PIN, WATCHING or COMMITTING -> ROLLING_BACK -> REBASING -> RETURNING -> UNPINNING -> ENDED
  *   a dead one     SURVEYING -> CLEARING -> REBASING -> SETTLING, and on with the new deploy
  *   --abort        SURVEYING -> CLEARING -> REBASING -> RETURNING -> UNPINNING -> ENDED
  *
@@ -43,7 +43,7 @@ enum machine_state {
     MACHINE_CHANGING,
     /* The path has the change. The pin does not show the next step yet: a stage, its bake, or the roll call that
      * asks each host for a fresh report after the bake. */
-    MACHINE_RELEASING,
+    MACHINE_UPDATING_PIN,
     /* The pin admits the hosts of the stage, which has neither passed nor failed. */
     MACHINE_WATCHING,
     /* The last stage has passed. Until the pin is gone, the end of the session still rolls the hosts back. */
@@ -133,8 +133,8 @@ struct machine {
      * that do not matter, such as those of excluded names. */
     uint64_t state_zxid;
     uint64_t change_zxid;   /* the deploy's transaction, or 0 */
-    uint64_t rollback_zxid; /* the transaction that has restored the path, or 0 */
-    uint64_t restored_zxid; /* the version that it has brought back, or 0; the pin's mark */
+    uint64_t rollback_zxid; /* the transaction that has written the old content back, or 0 */
+    uint64_t restored_zxid; /* the version that it has brought back, or 0; Stage.rollback_zxid */
     bool is_untested; /* the path might have a version that only the pin keeps from the hosts */
     uint32_t clear_count;
 

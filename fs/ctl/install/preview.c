@@ -118,7 +118,7 @@ static bool clone_from(const char *dir, const char *path, int copy)
                                                      /* syncs */ false));
 }
 
-/* Clones a file or an empty directory of `dir` into the copy. With a NULL directory, makes a mount point. Borrows the
+/* Clones a file or an empty directory of `dir` into the copy. If `dir` is NULL, makes a mount point. Borrows the
  * missing ancestors first. */
 static bool borrow(const struct borrowing *from, const char *dir, const char *path, mode_t type)
 {

@@ -257,7 +257,7 @@ uint64_t migrate_packet_bytes(const char *path, const struct migrate_node *node)
 struct migrate_side *migrate_files_new(struct migration *migration, const char *dir,
                                        const char *log_dir);
 
-/* Starts a snapshot in a new directory FOLDER/version-2. Writes nothing if migration->dry is set. */
+/* Starts a snapshot in a new directory DIR/version-2. Writes nothing if migration->dry is set. */
 struct migrate_side *migrate_snapshot_new(struct migration *migration, const char *dir);
 
 /* The ensemble as source or target. It uses ctl->client. The caller makes a copy of this struct. The `free` callback is

@@ -26,7 +26,7 @@ enum err files_read(const char *dir, const char *log_dir, struct image *out,
 
 struct files_writer;
 
-/* Creates the directory FOLDER/version-2. Fails with ERR_MEMORY or ERR_NAME_TOO_LONG, with ERR_NOT_EMPTY if the
+/* Creates the directory DIR/version-2. Fails with ERR_MEMORY or ERR_NAME_TOO_LONG, with ERR_NOT_EMPTY if the
  * directory exists, or with a disk error. In the last two cases `error` gets a message. */
 enum err files_write_begin(const char *dir, struct files_writer **out, struct buffer *error);
 /* Writes a node. Its parent must have been written before. The first node is the root, whose path is empty. `acl` has

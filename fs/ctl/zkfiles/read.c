@@ -212,7 +212,7 @@ static enum err read_logs(const char *dir, struct image *image, struct buffer *m
 
 /* ---- snapshot and logs together ---- */
 
-/* Sets `out` to FOLDER/version-2 if that directory exists, and to `dir` otherwise. Returns false if the path is too
+/* Sets `out` to DIR/version-2 if that directory exists, and to `dir` otherwise. Returns false if the path is too
  * long. */
 static bool version_dir(const char *dir, char out[PATH_MAX])
 {

@@ -35,7 +35,7 @@ struct known_acl {
 
 struct files_writer {
     char dir[PATH_MAX];
-    char version[PATH_MAX + 16]; /* FOLDER/version-2 */
+    char version[PATH_MAX + 16]; /* DIR/version-2 */
     FILE *acls;
     FILE *nodes;
     int32_t acl_count;

@@ -60,7 +60,7 @@ static void open_fetched(struct task *task, enum err err)
     }
 }
 
-/* True if the open can do without the changes that are made while it fetches the file (fetch_goal.opens). A running
+/* True if the open may use the content that it has begun to fetch, even if the file changes (fetch_goal.opens). A running
  * program must keep a complete content at the next change, and changes by this host are built on the newest one. */
 static bool may_lag(const struct task *task)
 {

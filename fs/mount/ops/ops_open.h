@@ -20,8 +20,8 @@ struct open_task {
 /* Calls `then`, unless the caller is a squashed root that may not open the file. The task then fails. */
 void open_check_access(struct open_task *open, void (*then)(struct task *task));
 
-/* True if the kernel has let the caller pass by an old mode. That happens if the mode changes during the request. It
- * also happens beside a writer, because the kernel ignores the attributes that a write overtakes. */
+/* True if the file's mode denies this open, although the kernel has allowed it by an older mode. That happens if the
+ * mode changes during the request. It also happens beside a writer, because the kernel ignores the attributes that a write overtakes. */
 bool open_is_shut_out(const struct open_task *open);
 
 /* ---- ops_open_sharing.c ---- */

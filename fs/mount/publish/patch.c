@@ -3,7 +3,7 @@
  * Merges local writes to a file into one patch, which is published as one WriteOp.
  *
  * Invariant 1 (patch.h): the ranges are sorted and do not touch. So they are few and can be applied in any order.
- * Invariant 2: appended bytes are the newest change. A later write or truncate first iterations them into a range at the
+ * Invariant 2: appended bytes are the newest change. A later write or truncate first turns them into a range at the
  * currently known end of the data.
  */
 #include "fs/mount/publish/patch.h"

@@ -12,11 +12,12 @@
  *     the answer      publish_answered           the cache gets the new content; close(2) returns the result
  *
  * Other hosts see the old content until the commit, and then all of the new one. A patch that is too large for one
- * entry is first sent to an upload that no reader sees, and the entry only names that upload (upload.h).
+ * entry, or for the window of a slow link, is first sent to an upload that no reader sees, and the entry only names that upload (upload.h).
  *
  * A publish starts at a close (files/handle.h), at fsync(2), and before an unlock (locks/unlock_flush.h). A timer
  * starts one for appends, and with the option publish_after. If a publish fails, its patch is dropped and the file
  * keeps its old content. The error goes to the waiting call, or else to a later call through the writer's open file.
+ * If the file was removed meanwhile, the patch is applied only on this host, and the call succeeds.
  *
  * An inode has at most one patch in flight and one pending patch, which collects later changes. Programs on this host
  * see both, in that order, on top of the committed data (publish_view.c, stat.h). A program that was already reading

@@ -65,7 +65,7 @@ struct publish {
     bool wanted; /* publish `pending` as soon as possible */
     bool in_flight;
     bool hides_appends;  /* publish_hide_appends */
-    struct change sent;  /* in flight */
+    struct change sent;  /* in flight: its publish has begun, but may still wait in the queue */
     uint32_t timeout_ms; /* timeout of each call that sends `sent`, or 0 for none */
 
     struct publish *queued_previous; /* links in the list publishes->queued */

@@ -501,8 +501,8 @@ static bool awaits_writer(const struct change *pending)
     return pending->precondition.is_set || pending->refused.err != ERR_OK;
 }
 
-/* True if the pending change may be published although its file is open. That is so for permissions, and for the changes of a
- * logger, even if it has truncated its file. Any other content might be half written. */
+/* True if the pending change may be published although its file is open. That is so for permissions, and for
+ * appends, even after a truncation. Any other content might be half written. */
 static bool is_whole(const struct publish *publish)
 {
     const struct change *pending = &publish->pending;

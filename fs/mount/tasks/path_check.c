@@ -70,8 +70,8 @@ static bool has_moved(const struct task *task, const struct inode *node)
     return false;
 }
 
-/* True if the node has got permissions since `mark` that are worth a second try. They are not for an owner who may do
- * everything. Root is spared if the ESTALE might reach the program. */
+/* True if the node's permissions have changed since `mark`, and might now deny the caller. False for an owner who may do
+ * everything, and for root if the ESTALE might reach the program. */
 static bool may_shut_out(const struct task *task, uint64_t ino, uint64_t mark)
 {
     const struct inode *node = inode_find(task->mount, ino);

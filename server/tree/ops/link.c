@@ -106,7 +106,7 @@ enum err tree_link(struct apply *apply, const void *message)
     }
     become_file(tree, &node->attr);
     attr_touch(apply, &node->attr);
-    if (++node->attr.links == 2) { /* iteration the file's original name into a link as well */
+    if (++node->attr.links == 2) { /* turn the file's original name into a link as well */
         node_store_path(tree, node);
         row_put(tree, key_of(PATH_ROW, node->attr.ino), "", 0);
     }

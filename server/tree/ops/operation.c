@@ -207,7 +207,7 @@ bool tree_op_keeps_writer(const struct tree *tree, const Wire__Op *op)
            (row->is_in_history && tree_has_histories(tree));
 }
 
-/* Returns part `i` of a transaction. Any other operation counts as its own part 0, and the changes of a UploadOp follow
+/* Returns part `i` of a transaction. Any other operation counts as its own part 0, and the changes of an UploadOp follow
  * it. Returns NULL after the last part. */
 static const ProtobufCMessage *step_at(const Wire__Op *op, size_t i)
 {

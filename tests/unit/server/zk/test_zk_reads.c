@@ -150,7 +150,7 @@ TEST_F(a_client_that_reads_a_large_file_slowly_blocks_no_other_reader)
 
 /* ---- many nodes ---- */
 
-/* Runs `iterations` turns. Returns the number that begins the answer, which must have come by then. */
+/* Runs the replica for this many iterations. Returns the number that begins the answer, which must have come by then. */
 static int32_t count_after(struct client_conn *conn, unsigned iterations)
 {
     replica_fixture_step(the_fixture, iterations);
