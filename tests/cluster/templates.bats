@@ -181,6 +181,19 @@ version()
     run -1 grep -r -e -secret web1.log 1
 }
 
+@test "known fault: a rollback needs a correct file of values" {
+    own_values 'password = secret'
+    version conf.qtmpl 'good {{ password }}'
+    send --no-hosts
+    first=$(newest)
+    settle web1 "values = $T/values"
+    version conf.qtmpl 'harmful {{ password }}'
+    send
+    own_values 'pasword = secret'
+    run ! q deploy -w 20 --at "$first" /config/app
+    prints 'harmful secret' cat web1/conf
+}
+
 @test "a rollback after a rotation gives the host its own file back, with the new secret" {
     own_values 'password = first'
     version conf.qtmpl '{{ password }}'
