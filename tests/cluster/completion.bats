@@ -58,7 +58,7 @@ long_options() { sed -nE 's/^ +(-., )?(--[a-z-]+).*/\2/p' | sort; }
         subtree= | mirror=) option+=/a ;;
         offline_max=) option+=30d ;;
         mirror_private) option+=,mirror=/a ;;
-        retry=) option+=5 ;;
+        retry= | publish_after=) option+=5 ;;
         *=) option+=10000000 ;; # valid as a number and as a name
         esac
         [ "$option" != umask=10000000 ] || option=umask=022
