@@ -150,7 +150,11 @@ uint8_t *buffer_reserve(struct buffer *buffer, size_t len)
     /* Reserve at least one byte, so that an empty reservation does not return NULL. */
     size_t room = len != 0 ? len : 1;
 
-    if (!has_room(buffer, len) || grow(buffer, buffer->len + room) != ERR_OK) {
+    if (!has_room(buffer, len)) {
+        (void)fail(buffer, ERR_TOO_BIG);
+        return NULL;
+    }
+    if (grow(buffer, buffer->len + room) != ERR_OK) {
         return NULL;
     }
     return buffer->data + buffer->len;

@@ -72,11 +72,12 @@ TEST_F(an_append_beyond_the_maximum_changes_nothing)
 {
     buffer.max = 10;
     assert_ok(append("12345678"));
+    assert_null(buffer_reserve(&buffer, 3));
+    assert_int_equal(buffer.err, ERR_TOO_BIG);
     assert_int_equal(append("abc"), ERR_TOO_BIG);
     assert_int_equal(buffer_append_be32(&buffer, 1), ERR_TOO_BIG);
     assert_int_equal(buffer_append(&buffer, "abc", SIZE_MAX), ERR_TOO_BIG);
     assert_int_equal(buffer_printf(&buffer, "%s", "abc"), ERR_TOO_BIG);
-    assert_null(buffer_reserve(&buffer, 3));
     assert_null(buffer_reserve(&buffer, SIZE_MAX));
     assert_ok(append("ab"));
     assert_int_equal(buffer_append_u8(&buffer, 0), ERR_TOO_BIG);
