@@ -6,6 +6,7 @@
 import os
 import subprocess
 import sys
+import threading
 
 sys.dont_write_bytecode = True
 sys.path.append(os.path.join(os.path.dirname(__file__), '../lib'))
@@ -13,16 +14,19 @@ import proxy  # noqa: E402
 
 listen, replica, text, script = sys.argv[1:5]
 statuses = []
+script_runs = threading.Lock()
 
 
 def gate(_, piece):
     if not statuses and not piece.is_from_replica and text.encode() in piece.data:
-        statuses.append(None)
-        statuses[0] = subprocess.call(script, shell=True)
+        with script_runs:
+            statuses.append(None)
+            statuses[0] = subprocess.call(script, shell=True)
 
 
 proxy.in_thread(proxy.serve, proxy.listen(listen), replica, gate)
 status = subprocess.call(sys.argv[5:])
-if statuses != [0]:
-    sys.exit(f'the script has failed: {statuses[0]}' if statuses else f'no request contained {text}')
+with script_runs:
+    if statuses != [0]:
+        sys.exit(f'the script has failed: {statuses[0]}' if statuses else f'no request contained {text}')
 sys.exit(status)
