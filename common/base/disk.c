@@ -96,7 +96,7 @@ int disk_prepare(int dir_fd, const char *next, const void *bytes, size_t len)
 
 int disk_switch(int dir_fd, const char *next, const char *path)
 {
-    char copy[PATH_MAX]; /* The kernel renames no longer path. */
+    char copy[PATH_MAX]; /* `path` fits if renameat succeeds. */
 
     if (renameat(dir_fd, next, dir_fd, path) != 0) {
         return give_up(dir_fd, next);

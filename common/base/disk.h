@@ -29,7 +29,7 @@ int disk_replace(const char *path, const void *bytes, size_t len)
 int disk_prepare(int dir_fd, const char *next, const void *bytes, size_t len)
     __attribute__((warn_unused_result));
 
-/* Renames `next` to `path` within their directory, and syncs that. */
+/* Renames `next` to `path` within their directory, and syncs the directory. */
 int disk_switch(int dir_fd, const char *next, const char *path) __attribute__((warn_unused_result));
 
 /* Makes the content of a file, or the entries of a directory, durable. */

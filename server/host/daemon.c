@@ -21,7 +21,6 @@
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/host/systemd.h"
-#include "common/host/thread.h"
 #include "server/host/daemon_internal.h"
 #include "server/host/host.h"
 #include "server/host/login.h"

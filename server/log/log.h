@@ -20,7 +20,6 @@
 
 #include "common/base/buffer.h"
 #include "common/base/err.h"
-#include "common/host/thread.h"
 #include "server/raft/raft.h"
 
 /* The file operations that the log uses. The simulator replaces them with a virtual disk. Each returns what its system

@@ -67,7 +67,7 @@ bool snapshot_name_is_good(const char *name, size_t len)
 
 NAMED_ARRAY(file_list, struct snapshot_file);
 
-/* Appends a struct snapshot_file to the buffer at `arg`. The return value is an enum err. */
+/* Appends a struct snapshot_file to the struct file_list at `arg`. The return value is an enum err. */
 static int add_file(void *arg, int dir_fd, const char *name)
 {
     struct file_list *files = arg;

@@ -104,7 +104,7 @@ static bool differs_in(const struct copy *copy, const Wire__Attr *attr)
 
 NAMED_ARRAY(pinned_inodes, struct inode *);
 
-/* Takes a reference to each inode, and lists them (struct inode *). Comparing one inode can free others. */
+/* Takes a reference to each inode, and lists them. Comparing one inode can free others. */
 static struct pinned_inodes pin_inodes(struct mount *mount)
 {
     struct pinned_inodes pinned = {0};

@@ -148,7 +148,7 @@ static void add_children(struct name_list *names, const struct copy_node *dir)
     }
 }
 
-/* Lists all names of a copy (const struct copy_name *), each after that of its directory. Without memory the list is
+/* Lists all names of a copy, each after that of its directory. Without memory the list is
  * incomplete; watchers are told to rescan in any case. */
 static struct name_list list_names(const struct copy *copy)
 {

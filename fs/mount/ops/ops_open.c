@@ -4,7 +4,7 @@
  * Opening whatever it has found would be wrong: another host may just have removed or renamed that file. Writes to the
  * file would then be lost, and a lock would exclude nobody. An OPEN takes these steps, from the end of this file upwards:
  *
- * 1. ops_open checks what the kernel cannot check of the permissions (ops_open_access.c).
+ * 1. ops_open checks the permissions of a squashed root, which the kernel cannot (ops_open_access.c).
  * 2. open_permitted waits for a read barrier, after which the cache has all earlier changes. Only writers wait, and readers
  *    of an empty file, which might be a lock file. Other readers wait only with the option `linearizable`.
  * 3. open_start compares the path with the cache (path_check.h). If a name has changed, the answer is ESTALE, and the kernel

@@ -17,7 +17,8 @@ struct open_task {
 
 /* ---- ops_open_access.c ---- */
 
-/* Calls `then`, unless the caller is a squashed root that may not open the file. The task then fails. */
+/* Calls `then`, or fails the task if the caller is a squashed root that may not open the file. Asks a replica first if the
+ * mount cannot decide that; its error fails the task too. */
 void open_check_access(struct open_task *open, void (*then)(struct task *task));
 
 /* True if the file's mode denies this open, although the kernel has allowed it by an older mode. That happens if the

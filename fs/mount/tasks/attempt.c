@@ -160,11 +160,11 @@ static bool needs_retry(const struct open_facts *facts)
 {
     if (!facts->is_doubtful) {
         return facts->attempt == ATTEMPT_FIRST &&
-               (facts->is_removed || facts->has_moved || facts->may_be_closed);
+               (facts->is_removed || facts->has_moved || facts->has_new_permissions);
     }
     /* The ESTALE may reach the program. A writer risks that rather than write to the wrong file. */
     if (facts->writes) {
-        return facts->is_removed_elsewhere || facts->has_moved || facts->may_be_closed;
+        return facts->is_removed_elsewhere || facts->has_moved || facts->has_new_permissions;
     }
     /* So does the reader of a possible lock file, unless its second try is known to be spent. */
     return facts->attempt == ATTEMPT_FIRST && facts->is_empty && facts->has_moved;

@@ -108,7 +108,7 @@ bool attempt_is_idle(const struct attempts *state);
 /* True unless the request is the second try that the mount has asked for. `is_doubtful` means ATTEMPT_CHECK_AGAIN. */
 bool attempt_may_be_first(enum attempt attempt, bool is_doubtful);
 
-/* What the mount knows about the path of an OPEN, after any barrier. */
+/* The state of the path of an OPEN, after any barrier. */
 struct open_facts {
     enum attempt attempt;
     bool is_doubtful;
@@ -117,7 +117,7 @@ struct open_facts {
     bool is_removed;
     bool is_removed_elsewhere; /* and another host has done that */
     bool has_moved;            /* another host has changed a name of the path since its lookup */
-    bool may_be_closed;        /* it has changed permissions that a writer has relied on */
+    bool has_new_permissions; /* another host has changed permissions that a writer has relied on */
 };
 
 struct open_verdict {

@@ -190,7 +190,7 @@ bool path_check_open(struct task *task, enum purpose purpose)
                              .is_removed = inode->gone,
                              .is_removed_elsewhere = inode->gone && inode->moved_mark != 0,
                              .has_moved = has_moved(task, inode),
-                             .may_be_closed = writes && has_new_permissions(task, inode)});
+                             .has_new_permissions = writes && has_new_permissions(task, inode)});
     if (verdict.needs_retry && !retry_is_impossible(task)) {
         /* A writer's second try may end with EACCES before any lookup, so its next path needs a new barrier. */
         task->path.is_synced &= !writes;

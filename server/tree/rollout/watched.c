@@ -146,9 +146,8 @@ struct level {
 /* Records the events of one entry. Most of them are in the same directory, so its place in the tree is remembered. */
 struct notes {
     struct tree *tree;
-    uint64_t dir; /* UINT64_MAX before the first event */
-    ARRAY(struct level)
-    levels; /* a struct level for each history at or above `dir`; empty if `dir` is gone */
+    uint64_t dir;               /* UINT64_MAX before the first event */
+    ARRAY(struct level) levels; /* for each history at or above `dir`; empty if `dir` is gone */
     size_t dir_len;
     struct buffer
         path; /* the absolute path of `dir` (dir_len bytes), then the rest of an event's path */

@@ -207,13 +207,13 @@ TEST(an_open_is_repeated_if_its_path_has_changed_and_the_estale_is_harmless_or_w
         {{false, false}, {.writes = true, .is_empty = true}},
         {{true, true}, {.is_removed = true}},
         {{true, true}, {.has_moved = true}},
-        {{true, false}, {.writes = true, .may_be_closed = true}},
+        {{true, false}, {.writes = true, .has_new_permissions = true}},
         /* The second try of a careful thread. */
         {{false, false}, {ATTEMPT_LOOKED_UP, .writes = true, .has_moved = true}},
         {{false, true}, {ATTEMPT_UNASKED, .writes = true, .has_moved = true}},
         /* The second try may be spent. */
         {{true, true}, {ATTEMPT_UNASKED, .is_doubtful = true, .writes = true, .has_moved = true}},
-        {{true, false}, {.is_doubtful = true, .writes = true, .may_be_closed = true}},
+        {{true, false}, {.is_doubtful = true, .writes = true, .has_new_permissions = true}},
         {{false, true}, {.is_doubtful = true, .writes = true, .is_removed = true}},
         {{true, true},
          {.is_doubtful = true, .writes = true, .is_removed = true, .is_removed_elsewhere = true}},
