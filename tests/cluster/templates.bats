@@ -181,17 +181,87 @@ version()
     run -1 grep -r -e -secret web1.log 1
 }
 
-@test "known fault: a rollback needs a correct file of values" {
-    own_values 'password = secret'
+# run_harmful LINE...: web1 runs a good version, which is $GOOD, and then a harmful one.
+run_harmful()
+{
+    own_values 'password = first-secret'
     version conf.qtmpl 'good {{ password }}'
     send --no-hosts
-    first=$(newest)
-    settle web1 "values = $T/values"
+    GOOD=$(newest)
+    settle web1 "values = $T/values" "$@"
     version conf.qtmpl 'harmful {{ password }}'
     send
-    own_values 'pasword = secret'
-    run ! q deploy -w 20 --at "$first" /config/app
-    prints 'harmful secret' cat web1/conf
+}
+
+@test "a rollback takes the values that the host runs if its file is wrong, missing or refused by the check" {
+    run_harmful 'check = ! grep short "$QUORUMFS_DIR/conf"'
+    own_values 'password = second-secret'
+    kill -HUP "$AGENT"
+    wait_for 20 prints 'harmful second-secret' cat web1/conf
+    for mistake in 'pasword = third-secret' 'password = short-secret' 'password' ''; do
+        own_values "$mistake"
+        [ -n "$mistake" ] || rm values
+        q deploy -w 20 --at "$GOOD" /config/app
+        prints 'good second-secret' cat web1/conf
+        prints 640 stat -c %a web1/conf
+        fails 3 '*' send
+        own_values 'password = second-secret'
+        send
+    done
+    prints 4 grep -c "takes values that this host has run before; correct" web1.log
+    run -1 grep -r -e -secret web1.log 1
+    prints $'600\n600' stat -c %a web1.state/watch/values/*
+}
+
+@test "a canary rolls back with its earlier values after a restart of its agent, and an open result stays open" {
+    chmod 755 "$T"
+    echo 'colour = red' >"$T/open"
+    version conf.qtmpl 'good {{ colour }}'
+    send --no-hosts
+    settle web1 "values = $T/open"
+    mode=$(stat -c %a web1/conf)
+    version conf.qtmpl 'harmful {{ colour }}'
+    start_ctl 1 deploy --canary web1 --bake 10m "$T/new" /config/app >deploy.log 2>&1
+    DEPLOY=$!
+    wait_for 20 grep bakes deploy.log
+    kill -STOP "$DEPLOY"
+    end_process "$AGENT"
+    rm open
+    start web1 "values = $T/open"
+    reports web1 '.state == "refused"'
+    q deploy --abort -w 20 /config/app
+    kill -KILL "$DEPLOY"
+    prints 'good red' cat web1/conf
+    prints "$mode" stat -c %a web1/conf
+}
+
+@test "a rollback takes the values of its own version if later ones lack a name" {
+    run_harmful
+    second=$(newest)
+    own_values 'token = second-secret'
+    version conf.qtmpl 'renamed {{ token }}'
+    send
+    own_values 'tokn = second-secret'
+    q deploy -w 20 --at "$second" /config/app
+    prints 'harmful first-secret' cat web1/conf
+}
+
+@test "a rollback drops new values that fail the service, without loading the harmful version again" {
+    run_harmful 'exec = cat web1/conf >>runs; ! grep deadly web1/conf'
+    own_values 'password = deadly'
+    q deploy -w 20 --at "$GOOD" /config/app
+    installed runs good first-secret harmful first-secret good deadly good first-secret
+}
+
+@test "an outage during a rollback does not take a rotated secret back" {
+    run_harmful 'health = test ! -e outage' 'retry = 1s'
+    own_values 'password = second-secret'
+    kill -HUP "$AGENT"
+    wait_for 20 prints 3 grep -c 'installed zxid' web1.log
+    touch outage
+    q restore --at "$GOOD" /config/app
+    wait_for 20 grep 'the files of a rollback stay' web1.log
+    prints 'good second-secret' cat web1/conf
 }
 
 @test "a rollback after a rotation gives the host its own file back, with the new secret" {

@@ -67,6 +67,7 @@ enum agent_note {
     AGENT_NOTE_STILL_UNHEALTHY = 1 << 9,
     AGENT_NOTE_KEPT_ROLLBACK = 1 << 10,
     AGENT_NOTE_RESTARTING = 1 << 11,
+    AGENT_NOTE_EARLIER_VALUES = 1 << 12, /* the next round of this rollback takes those */
 };
 
 struct agent_action {
@@ -111,12 +112,15 @@ enum agent_view {
 };
 
 struct agent_event {
-    /* The driver sets these five in every event. */
+    /* The driver sets these seven in every event. */
     uint64_t now_ms;
     uint64_t random;
     bool is_stopping;       /* a signal or an error ends the agent */
     bool has_transaction;   /* one is open, possibly from an earlier process */
     bool has_new_templates; /* other templates or values than those of the last commit */
+    /* This round's rollback can be rendered with values that it has not tried yet (proven_values.h). */
+    bool has_earlier_values;
+    bool has_unproven_values; /* the host has never been healthy with those of this try */
 
     enum agent_result result;
     int status; /* the exit status of a failure */

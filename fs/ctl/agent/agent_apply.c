@@ -20,10 +20,34 @@ static struct agent_action refuse(struct agent *agent, int status, bool is_remem
                           agent->event.is_stopping ? AGENT_OUTCOME_SILENT : AGENT_OUTCOME_REPORT);
 }
 
+/* The host's values may be the reason why a rollback fails. A refusal would leave the host on the harmful version. */
+static bool may_try_earlier_values(const struct agent *agent)
+{
+    return agent->round.rollback != AGENT_ROLLBACK_NO && agent->event.has_earlier_values &&
+           !agent->event.is_stopping;
+}
+
+/* An outage of a dependency must not take a rotated secret back, so a service's failure blames only unproven values. */
+static bool suspects_values(const struct agent *agent)
+{
+    return may_try_earlier_values(agent) && agent->event.has_unproven_values;
+}
+
+/* An open transaction stays open, so the service does not load the harmful version in between. */
+static struct agent_action try_earlier_values(struct agent *agent)
+{
+    agent->notes |= AGENT_NOTE_EARLIER_VALUES;
+    agent->round.outcome = AGENT_OUTCOME_REPEAT;
+    return agent->host.owes_reload ? step_release(agent) : step_finish(agent);
+}
+
 static struct agent_action refuse_for_check(struct agent *agent, int status)
 {
     const struct agent_version *version = &agent->round.version;
 
+    if (may_try_earlier_values(agent)) {
+        return try_earlier_values(agent);
+    }
     return refuse(agent, status, version->has_history || !version->is_directory);
 }
 
@@ -37,6 +61,9 @@ static struct agent_action refuse_for_service(struct agent *agent)
 /* Handles any result but AGENT_OK. */
 static struct agent_action fail(struct agent *agent)
 {
+    if (agent->event.result == AGENT_FAILED && may_try_earlier_values(agent)) {
+        return try_earlier_values(agent);
+    }
     if (agent->event.result == AGENT_FAILED) {
         return refuse(agent, agent->event.status, /* is_remembered */ true);
     }
@@ -138,6 +165,9 @@ struct agent_action step_after_proving(struct agent *agent)
     if (agent->round.proof != SERIES_PATIENT || step_has_probe_passed(agent)) {
         return commit(agent, 0);
     }
+    if (suspects_values(agent)) {
+        return try_earlier_values(agent);
+    }
     if (agent->event.probe == PROBE_DEAD && may_restart(agent)) {
         return restart(agent);
     }
@@ -167,6 +197,9 @@ static struct agent_action after_failed_reload(struct agent *agent)
     }
     if (agent->event.is_stopping) {
         return refuse_for_service(agent);
+    }
+    if (suspects_values(agent)) {
+        return try_earlier_values(agent);
     }
     if (may_restart(agent)) {
         return restart(agent);

@@ -142,6 +142,23 @@ static void note_waiting(struct driver *driver)
     }
 }
 
+static void take_earlier_values(struct driver *driver)
+{
+    struct context *context = &driver->context;
+
+    if (context->step != NULL) {
+        context_log(context, "cannot roll back: %s exited with status %d", context->step,
+                    context->status);
+    } else if (driver->agent.event.result != AGENT_OK) {
+        context_log(context, "cannot roll back: %s", context_reason(context));
+    }
+    context_log(context,
+                "warning: the rollback has failed with %s, so it takes values that this host has "
+                "run before; correct that file, and reload the agent",
+                context->options->rules.values_file);
+    driver->files.proven.tried++;
+}
+
 static void take_notes(struct driver *driver, unsigned notes)
 {
     static const struct {
@@ -171,6 +188,9 @@ static void take_notes(struct driver *driver, unsigned notes)
     }
     if ((notes & AGENT_NOTE_WAITING) != 0) {
         note_waiting(driver);
+    }
+    if ((notes & AGENT_NOTE_EARLIER_VALUES) != 0) {
+        take_earlier_values(driver);
     }
     for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
         if ((notes & lines[i].note) != 0) {
@@ -255,7 +275,7 @@ static enum agent_result prepare(struct driver *driver, enum agent_view *out_vie
         return context_fail(context, AGENT_FAILED, "cannot install: %s",
                             driver->source.no_copy_text);
     }
-    result = host_files_admit(&driver->files, &driver->state);
+    result = host_files_admit(&driver->files, &driver->agent, &driver->state);
     if (result != AGENT_OK) {
         return result;
     }
@@ -279,8 +299,9 @@ static enum agent_result commit(struct driver *driver)
 {
     const struct install *install = &driver->files.install;
     bool has_reached_host = install->place != NULL || driver->agent.again != AGENT_AGAIN_STARTED;
-    enum agent_result result = host_files_commit(&driver->files, &driver->state, has_reached_host);
 
+    host_files_save_values(&driver->files, &driver->agent, &driver->state);
+    enum agent_result result = host_files_commit(&driver->files, &driver->state, has_reached_host);
     if (result != AGENT_OK) {
         return result;
     }
@@ -338,6 +359,11 @@ static void report(struct driver *driver, bool has_result)
 
 static void release(struct driver *driver)
 {
+    enum agent_outcome outcome = driver->agent.round.outcome;
+
+    if (outcome != AGENT_OUTCOME_REPEAT && outcome != AGENT_OUTCOME_BACK_OFF) {
+        proven_values_done(&driver->files.proven);
+    }
     state_unset_variables();
     state_done(&driver->state);
     state_done(&driver->previous);
@@ -411,6 +437,7 @@ static enum agent_result carry_out(struct driver *driver, struct agent_action ac
 
 static enum ctl_exit run(struct driver *driver)
 {
+    const struct proven_values *proven = &driver->files.proven;
     struct agent_event event = {0};
 
     while (driver->agent.state != AGENT_ENDED) {
@@ -419,6 +446,8 @@ static enum ctl_exit run(struct driver *driver)
         event.is_stopping = watching_is_over(driver->context.watching);
         event.has_transaction = driver->files.install.is_open;
         event.has_new_templates = install_has_new_templates(&driver->files.install);
+        event.has_earlier_values = proven->tried < proven->count;
+        event.has_unproven_values = proven->tried == 0 && !proven->is_file_proven;
         event.status = driver->context.status;
         struct agent_action action = agent_step(&driver->agent, &event);
         take_notes(driver, action.notes);

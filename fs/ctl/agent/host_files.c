@@ -16,6 +16,7 @@ struct job {
     struct host_files *files;
     struct state *state;
     bool (*step)(struct install *install);
+    const struct agent *agent;
     uint64_t zxid;
     const char *obstacle;
 };
@@ -57,6 +58,29 @@ static bool do_take_kept(void *arg)
     const struct job *job = arg;
 
     return kept_take(&job->files->kept, job->zxid, job->state);
+}
+
+static bool do_load_values(void *arg)
+{
+    const struct job *job = arg;
+    struct install *install = &job->files->install;
+
+    proven_values_load(&job->files->proven, install->workdir, job->agent->host.commits,
+                       job->state->content, &install->incoming.render.host_values);
+    return true;
+}
+
+static bool do_save_values(void *arg)
+{
+    const struct job *job = arg;
+    const struct agent *agent = job->agent;
+    struct install *install = &job->files->install;
+    struct host_values values = install->incoming.render.host_values;
+
+    if (verdict_is_unhealthy(agent->health.verdict) || agent->round.reload_status != 0) {
+        values.is_read = false;
+    }
+    return proven_values_save(install->workdir, agent->host.commits, job->state->content, &values);
 }
 
 static bool do_find_obstacle(void *arg)
@@ -181,15 +205,27 @@ static enum agent_result prepare(struct host_files *files, const struct state *s
     return host_files_fail(files, install->failed, install->error);
 }
 
-enum agent_result host_files_admit(struct host_files *files, struct state *state)
+enum agent_result host_files_admit(struct host_files *files, const struct agent *agent,
+                                   struct state *state)
 {
-    struct job job = {.state = state};
+    struct install *install = &files->install;
+    struct proven_values *proven = &files->proven;
+    struct job job = {.state = state, .agent = agent};
+    bool is_rollback = agent->round.rollback != AGENT_ROLLBACK_NO;
 
+    if (!is_rollback || proven->content != state->content || proven->tried == 0) {
+        proven_values_done(proven);
+    }
     if (run(files, do_find_obstacle, &job)) {
         return context_fail(files->context, AGENT_FAILED, "cannot install at %s: %s",
-                            files->install.place, job.obstacle);
+                            install->place, job.obstacle);
     }
-    return prepare(files, state, install_prepare);
+    install->given_values = proven->tried != 0 ? &proven->list[proven->tried - 1] : NULL;
+    enum agent_result result = prepare(files, state, install_prepare);
+    if (is_rollback && proven->tried == 0 && install->incoming.render.needs_host_values) {
+        (void)run(files, do_load_values, &job);
+    }
+    return result;
 }
 
 enum agent_result host_files_admit_other(struct host_files *files, const struct state *state)
@@ -260,6 +296,19 @@ void host_files_abort(struct host_files *files)
     (void)run_step(files, install_abort);
 }
 
+void host_files_save_values(struct host_files *files, const struct agent *agent,
+                            struct state *state)
+{
+    struct context *context = files->context;
+
+    /* A full disk must not fail a version that works. */
+    if (context->options->rules.values_file != NULL &&
+        !run(files, do_save_values, &(struct job){.state = state, .agent = agent})) {
+        context_log(context, "warning: cannot save the values for a rollback in %s: %s",
+                    context->workdir.path, strerror(errno));
+    }
+}
+
 void host_files_confirm(struct host_files *files, struct state *state)
 {
     if (kept_content(&files->kept) != 0) {
@@ -283,6 +332,7 @@ const struct buffer *host_files_find_edits(struct host_files *files)
 void host_files_close(struct host_files *files)
 {
     kept_close(&files->kept);
+    proven_values_done(&files->proven);
     install_close(&files->install);
     omap_free(files->install.secrets);
     workdir_close(&files->context->workdir);

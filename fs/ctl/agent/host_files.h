@@ -7,12 +7,14 @@
 
 #include "fs/ctl/agent/context.h"
 #include "fs/ctl/agent/kept.h"
+#include "fs/ctl/agent/proven_values.h"
 #include "fs/ctl/install/install.h"
 
 struct host_files {
     struct context *context;
     struct install install;
     struct kept kept;
+    struct proven_values proven;
 };
 
 /* Opens context->workdir, and loads what an earlier agent has left there. On failure, prints an error and returns false.
@@ -20,8 +22,9 @@ struct host_files {
 bool host_files_open(struct host_files *files, struct context *context);
 
 /* Gives the state's copy the permissions that will be installed. Fails with AGENT_TRANSIENT, or with AGENT_FAILED if the
- * state can never be installed at this place. */
-enum agent_result host_files_admit(struct host_files *files, struct state *state);
+ * state can never be installed at this place. A rollback gets the values of its current try. */
+enum agent_result host_files_admit(struct host_files *files, const struct agent *agent,
+                                   struct state *state);
 
 /* The same for a state that is only checked. Call install_resume in any case. */
 enum agent_result host_files_admit_other(struct host_files *files, const struct state *state);
@@ -35,6 +38,10 @@ enum agent_result host_files_install(struct host_files *files, struct state *sta
 enum agent_result host_files_commit(struct host_files *files, struct state *state, bool keeps);
 enum agent_result host_files_restore(struct host_files *files);
 void host_files_abort(struct host_files *files);
+
+/* Saves the values of the state for a later rollback, if the service is healthy. Call this just before the commit. */
+void host_files_save_values(struct host_files *files, const struct agent *agent,
+                            struct state *state);
 
 /* These two call kept_confirm and kept_take. */
 void host_files_confirm(struct host_files *files, struct state *state);

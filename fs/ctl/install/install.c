@@ -334,6 +334,7 @@ static bool prepare_source(struct install *install, bool is_current)
                                   .top = install->place + root_len,
                                   .render = {.is_current = is_current,
                                              .reads_earlier = !install->has_committed,
+                                             .given_values = is_current ? NULL : install->given_values,
                                              .secrets = install->secrets,
                                              .problem = &install->problem,
                                              .notes = &install->notes}};

@@ -25,6 +25,7 @@ struct install {
     /* The input of install_prepare: a directory with the new content. If the place is a file, this directory has its namesake. */
     const char *source;
     bool is_file;
+    const struct host_values *given_values; /* if not NULL, it takes the place of the host's file */
     struct manifest ignored; /* files in `source` that only stand for the host's own; sorted */
 
     struct incoming incoming;

@@ -25,7 +25,6 @@
 struct work {
     struct render *render;
     struct values values;
-    bool has_host_values;
     struct buffer text;
     struct buffer result;
     uint64_t result_bytes; /* of all results so far */
@@ -89,38 +88,54 @@ static bool is_closed(const char *file, const struct stat *status)
     return !is_open;
 }
 
-static bool add_host_values(struct values *values, const char *name, struct buffer *problem)
+static bool read_host_values(const char *name, struct host_values *out, struct buffer *problem)
 {
-    struct buffer bytes = {0};
-    struct values_file file = {.name = name, .bytes = &bytes, .origin = VALUES_OF_HOST};
     struct stat status;
-    bool is_done = false;
     int fd = open(name, O_RDONLY | O_NOCTTY | READ_FLAGS);
 
     if (fd < 0 || fstat(fd, &status) != 0 ||
-        (S_ISREG(status.st_mode) && !read_file(fd, &status, INI_BYTES_MAX, &bytes))) {
-        is_done = is_ok(values_refuse(problem, name, 0, "%s; this host needs its file 'values'",
-                                      strerror(errno)));
+        (S_ISREG(status.st_mode) && !read_file(fd, &status, INI_BYTES_MAX, &out->bytes))) {
+        (void)is_ok(values_refuse(problem, name, 0, "%s; this host needs its file 'values'",
+                                  strerror(errno)));
     } else if (!S_ISREG(status.st_mode)) {
-        is_done = refuse(problem, name, TEMPLATE_NOT_REGULAR);
+        (void)refuse(problem, name, TEMPLATE_NOT_REGULAR);
     } else {
-        file.is_secret = is_closed(name, &status);
-        is_done = is_ok(values_add(values, &file, problem));
+        out->is_read = true;
+        out->is_secret = is_closed(name, &status);
     }
-    buffer_done(&bytes);
-    return disk_close(fd, is_done);
+    return disk_close(fd, out->is_read);
 }
 
-/* A version without templates does not need the host's file, so a rollback works without it. */
+static bool copy_host_values(const struct host_values *given, struct host_values *out)
+{
+    out->is_secret = given->is_secret;
+    out->is_read = is_ok(buffer_append(&out->bytes, given->bytes.data, given->bytes.len));
+    return out->is_read;
+}
+
+static bool add_host_values(struct values *values, const char *name, const struct host_values *own,
+                            struct buffer *problem)
+{
+    const struct values_file file = {
+        .name = name, .bytes = &own->bytes, .origin = VALUES_OF_HOST, .is_secret = own->is_secret};
+
+    return is_ok(values_add(values, &file, problem));
+}
+
+/* A version without templates does not need the host's file. */
 static bool need_host_values(struct work *work)
 {
-    const struct render *render = work->render;
+    struct render *render = work->render;
+    struct host_values *own = &render->host_values;
 
-    if (work->has_host_values || render->values_file == NULL) {
+    if (render->needs_host_values || render->values_file == NULL) {
         return true;
     }
-    work->has_host_values = true;
-    return add_host_values(&work->values, render->values_file, render->problem);
+    render->needs_host_values = true;
+    bool is_read = render->given_values != NULL
+                       ? copy_host_values(render->given_values, own)
+                       : read_host_values(render->values_file, own, render->problem);
+    return is_read && add_host_values(&work->values, render->values_file, own, render->problem);
 }
 
 /* Reads .qvalues, and removes it from the copy. */
@@ -329,17 +344,20 @@ bool render_copy(struct render *render)
 void render_done(struct render *render)
 {
     manifest_done(&render->templates);
+    buffer_done(&render->host_values.bytes);
 }
 
 void render_read_secrets(const char *host, const char *values_file, struct omap *secrets)
 {
     struct values values;
+    struct host_values own = {0};
     struct buffer problem = {0};
 
-    if (values_init(&values, host) == ERR_OK) {
-        (void)add_host_values(&values, values_file, &problem);
+    if (values_init(&values, host) == ERR_OK && read_host_values(values_file, &own, &problem)) {
+        (void)add_host_values(&values, values_file, &own, &problem);
         omap_take(secrets, values.secrets);
     }
     values_done(&values);
+    buffer_done(&own.bytes);
     buffer_done(&problem);
 }

@@ -8,6 +8,13 @@
 #include "common/base/omap.h"
 #include "fs/ctl/install/manifest.h"
 
+/* The content of the host's file `values`. */
+struct host_values {
+    struct buffer bytes;
+    bool is_read;   /* if not, the other fields mean nothing */
+    bool is_secret; /* others cannot read the file */
+};
+
 /* The caller sets the fields before `version`, and zeroes the rest. */
 struct render {
     const char *host;
@@ -19,6 +26,7 @@ struct render {
     const struct manifest *installed;
     bool is_current; /* the host runs this version, so its installed results are the right ones */
     bool reads_earlier;   /* the installed results may have secrets that the caller does not know */
+    const struct host_values *given_values; /* if not NULL, it takes the place of values_file */
     struct omap *secrets; /* gets the secrets of the host, as in mask.h; may be NULL */
     struct buffer *problem; /* gets the mistake that fails the version */
     struct buffer *notes;   /* gets warnings, each with a zero byte */
@@ -26,6 +34,8 @@ struct render {
     uint64_t version;          /* a hash of the names and data of the templates and of .qvalues */
     uint64_t stamp;            /* the same with their modes; 0 if there are none */
     struct manifest templates; /* by the paths of their results; sorted */
+    bool needs_host_values;
+    struct host_values host_values; /* those that were used, also after a failure */
 };
 
 /* On failure, returns false and sets errno, to EINVAL if there is a problem. Call render_done in any case. */
