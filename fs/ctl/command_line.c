@@ -4,6 +4,7 @@
  */
 #include "fs/ctl/command_line.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <getopt.h>
 #include <stdlib.h>
@@ -121,6 +122,40 @@ static enum ctl_exit bad_option(const struct ctl *ctl, int option,
     return help_unknown_option(ctl, word, tables->longs);
 }
 
+/* True for -n and --dry-run, and for the other spellings that getopt_long accepts: --dry and --wait=5. */
+static bool is_option(const char *word, const struct getopt_tables *tables)
+{
+    if (strncmp(word, "--", 2) != 0) {
+        return word[0] == '-' && isalnum((unsigned char)word[1]) && word[2] == '\0' &&
+               strchr(tables->letters, word[1]) != NULL;
+    }
+    size_t len = strcspn(word + 2, "=");
+    for (const struct option *known = tables->longs; len != 0 && known->name != NULL; known++) {
+        if (strncmp(known->name, word + 2, len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* With an empty $NAME, `--exclude $NAME --dry-run` would turn a dry run into a real one. */
+static enum ctl_exit refuse_swallowed_option(const struct ctl *ctl, int option,
+                                             const struct getopt_tables *tables)
+{
+    const char *word = ctl->argv[optind - 2];
+    const struct option *known = tables->longs;
+
+    while (known->name != NULL && known->val != option) {
+        known++;
+    }
+    bool is_long = known->name != NULL;
+    return ctl_usage(ctl,
+                     "option '%s' needs an argument, but '%s' is an option; is a variable empty? "
+                     "If that is the argument, write %s%s%s%s",
+                     word, optarg, is_long ? "--" : "", is_long ? known->name : word,
+                     is_long ? "=" : "", optarg);
+}
+
 static enum ctl_exit take_command_option(struct ctl *ctl, int letter)
 {
     CHECK(ctl->command != NULL);
@@ -154,6 +189,9 @@ static enum ctl_exit take_options(struct ctl *ctl, bool *out_done)
            (option = getopt_long(ctl->argc, ctl->argv, tables.letters, tables.longs, NULL)) != -1) {
         if (option == '?' || option == ':') {
             return bad_option(ctl, option, &tables);
+        }
+        if (optarg != NULL && optarg == ctl->argv[optind - 1] && is_option(optarg, &tables)) {
+            return refuse_swallowed_option(ctl, option, &tables);
         }
         code = option >= OPTION_SERVER ? take_global_option(ctl, option, out_done)
                                        : take_command_option(ctl, option);

@@ -150,6 +150,19 @@ static void expect_advice(const char *line, const char *advice)
     }
 }
 
+TEST(an_option_does_not_swallow_the_next_one)
+{
+    expect_advice("deploy --exclude --dry-run dir /a", "write --exclude=--dry-run");
+    expect_advice("deploy dir /a -m -n", "write --message=-n");
+    expect_advice("deploy --private --dry dir /a", "write --private=--dry");
+    expect_advice("deploy -nm --canary=web1 dir /a", "write --message=--canary=web1");
+    expect_advice("put --exclude --json dir /a", "write --exclude=--json");
+    expect_advice("--key --json ls", "write --key=--json");
+    /* These get as far as the check of their arguments. */
+    expect_advice("deploy --exclude=--dry-run -m-n /a", "give DIR and PATH");
+    expect_advice("deploy --exclude --other -m -z --private - /a", "give DIR and PATH");
+}
+
 TEST(a_mistyped_word_gets_the_most_similar_one)
 {
     expect_advice("stauts", "unknown command 'stauts'; did you mean 'status'?\n");
