@@ -44,8 +44,29 @@ have_modes()
     files key:644 fresh:666
     fails 0 '*key: its mode widens from 600 to 644*' send --dry-run
     have_modes key:600
-    fails 0 "*widens*--private 'kye' matches no file*" send --private kye
+    fails 0 "*widens*--private '*.pem' matches no file*" send --private '*.pem'
     have_modes key:644 fresh:666
+}
+
+@test "a mistyped --private publishes and prints no secret, but a pattern may match nothing" {
+    mkdir "$T/new/ssl"
+    echo top-secret >"$T/new/ssl/site.key"
+    for pattern in '*.kye' '*.ky' '*.keys' '*.kez' '*.KEY' .key key "'*.key'" tls/site.key 'sls/*' stie.key; do
+        fails 1 '*nearly matches ssl/site.key*correct or remove*' send --private "$pattern"
+    done
+    run -1 send --dry-run --diff --private '*.kye'
+    [[ $output != *top-secret* ]]
+    run -0 send --dry-run --diff --private '*.pem'
+    [[ $output == *'No lines are shown'* && $output != *top-secret* ]]
+    run -1 q stat /config/app/ssl
+    send --private '*.kye' --private '*.key'
+    have_modes ssl/site.key:600
+    send --modes
+    open=$(newest)
+    fails 0 "*warning: --private*matches no file*" send --private '*.kye'
+    send --private '*.key'
+    fails 1 '*nearly matches*' q deploy --no-hosts --at "$open" --private '*.kye' /config/app
+    have_modes ssl/site.key:600
 }
 
 @test "a directory without files needs --allow-empty" {

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 
 #include "fs/ctl/history/diff_lines.h"
+#include "fs/ctl/restore/put_modes.h"
 
 struct review {
     const struct plan *plan;
@@ -122,13 +123,20 @@ static bool print_path(struct review *review, const char *path, const struct sub
     return print_lines(review, old, new);
 }
 
-bool deploy_print_diff(const struct plan *plan)
+bool deploy_print_diff(const struct plan *plan, const char *const *privates)
 {
     const struct subtree *today = plan->today;
     const struct subtree *wanted = plan->past;
     struct review review = {.plan = plan, .is_in_private_dir = has_private_ancestor(today)};
+    const char *unmatched = put_modes_find_unmatched(wanted, privates);
     bool is_done = true;
 
+    if (unmatched != NULL) {
+        (void)printf("No lines are shown, because --private '%s' matches no file; correct or "
+                     "remove it.\n",
+                     ctl_quote(unmatched));
+        return true;
+    }
     for (size_t i = 0; is_done && i < wanted->count; i++) {
         const struct subtree_node *new = &wanted->nodes[i];
         size_t found = subtree_find(today, new->path);

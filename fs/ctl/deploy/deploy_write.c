@@ -55,7 +55,7 @@ static void show_change(void *arg, const struct plan *plan, uint64_t zxid)
         deploy_warn_of_templates(plan);
     }
     deploy_print_changes(arg, plan, zxid);
-    deploy->has_diff_failed = deploy->options->shows_diff && !deploy_print_diff(plan);
+    deploy->has_diff_failed = deploy->options->shows_diff && !deploy_print_diff(plan, deploy->options->privates);
 }
 
 static enum err try_change(struct deploy *deploy, uint64_t *out_zxid)

@@ -374,11 +374,8 @@ static enum ctl_exit check_submodules(const struct put *put)
 
 static enum err make_and_send(struct put *put, const struct plan_options *options)
 {
-    enum err err = compare_all(put);
+    enum err err = plan_make(&put->plan);
 
-    if (err == ERR_OK) {
-        err = plan_make(&put->plan);
-    }
     return err == ERR_OK && put->plan.packed.len != 0 && options != NULL
                ? plan_send(&put->plan, options, &put->zxid)
                : err;
@@ -405,7 +402,13 @@ static enum err compare_and_send(struct put *put, const struct plan *empty,
              !put->options.guard(put->options.arg, &put->local.subtree, &put->today))) {
             return ERR_INVALID;
         }
-        err = make_and_send(put, options);
+        err = compare_all(put);
+        if (err == ERR_OK && !put_modes_check_typos(&put->modes, &put->today)) {
+            return ERR_INVALID;
+        }
+        if (err == ERR_OK) {
+            err = make_and_send(put, options);
+        }
         if (err == ERR_OK) {
             return ERR_OK;
         }

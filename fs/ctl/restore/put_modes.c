@@ -7,6 +7,7 @@
  */
 #include "fs/ctl/restore/put_modes.h"
 
+#include <ctype.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +17,7 @@
 #define EXECUTE        (S_IXUSR | S_IXGRP | S_IXOTH)
 #define READ           (S_IRUSR | S_IRGRP | S_IROTH)
 #define WARNINGS_SHOWN 10u /* of each kind */
+#define TYPO_LETTERS_MIN 3u /* with fewer letters in both, two patterns differ by intent: *.c and *.h */
 
 /* ---- modes ---- */
 
@@ -215,6 +217,135 @@ bool put_modes_check_privates(const struct put_modes *modes)
     }
     return true;
 }
+
+const char *put_modes_find_unmatched(const struct subtree *wanted, const char *const *privates)
+{
+    for (size_t i = 0; privates != NULL && privates[i] != NULL; i++) {
+        if (!hides_a_file(wanted, privates[i])) {
+            return privates[i];
+        }
+    }
+    return NULL;
+}
+
+/* ---- mistyped patterns ---- */
+
+/* True if the pattern matches the file once `count` bytes at `at` are replaced by `text`. */
+static bool matches_edited(const char *pattern, size_t at, size_t count, const char *text,
+                           const char *path)
+{
+    char edited[PATH_BYTES_MAX + sizeof "*."];
+    const char *const patterns[] = {edited, NULL};
+
+    (void)snprintf(edited, sizeof edited, "%.*s%s%s", (int)at, pattern, text, pattern + at + count);
+    return is_private(patterns, path, /* is_dir */ false);
+}
+
+/* Tries a missing, a wrong, a further and two swapped letters at each place. */
+static bool matches_but_for_a_letter(const char *pattern, const char *path)
+{
+    size_t letters = 0;
+    bool is_found = false;
+
+    for (const char *at = pattern; *at != '\0'; at++) {
+        letters += isalnum((unsigned char)*at) != 0;
+    }
+    for (size_t i = 0; !is_found && letters + 1 >= TYPO_LETTERS_MIN && pattern[i] != '\0'; i++) {
+        const char swapped[] = {pattern[i + 1], pattern[i], '\0'};
+        if (!isalnum((unsigned char)pattern[i])) {
+            continue;
+        }
+        is_found =
+            matches_edited(pattern, i, 0, "?", path) ||
+            matches_edited(pattern, i + 1, 0, "?", path) ||
+            (letters >= TYPO_LETTERS_MIN && matches_edited(pattern, i, 1, "?", path)) ||
+            (letters > TYPO_LETTERS_MIN && matches_edited(pattern, i, 1, "", path)) ||
+            (isalnum((unsigned char)swapped[0]) && matches_edited(pattern, i, 2, swapped, path));
+    }
+    return is_found;
+}
+
+/* Sets `out` to the text in lower case, and without quotes, which a variable of a pipeline passes on. */
+static void simplify(const char *text, char out[static PATH_BYTES_MAX + 1])
+{
+    size_t len = 0;
+
+    for (; *text != '\0' && len < PATH_BYTES_MAX; text++) {
+        if (strchr("'\"", *text) == NULL) {
+            out[len++] = (char)tolower((unsigned char)*text);
+        }
+    }
+    out[len] = '\0';
+}
+
+static bool nearly_matches(const char *given_pattern, const char *given_path)
+{
+    char pattern[PATH_BYTES_MAX + 1];
+    char path[PATH_BYTES_MAX + 1];
+
+    simplify(given_pattern, pattern);
+    simplify(given_path, path);
+    const char *slash = strrchr(pattern, '/');
+    /* The directory is wrong, as in tls/site.key for ssl/site.key. */
+    if (slash != NULL && slash[1] != '\0' && strpbrk(slash, "*?[") == NULL &&
+        matches_edited(slash + 1, 0, 0, "", path)) {
+        return true;
+    }
+    /* The star of a suffix is missing, as in .key or key. */
+    if (slash == NULL && matches_edited(pattern, 0, 0, pattern[0] == '.' ? "*" : "*.", path)) {
+        return true;
+    }
+    return matches_edited(pattern, 0, 0, "", path) || matches_but_for_a_letter(pattern, path);
+}
+
+static bool is_public_file(const struct subtree *subtree, size_t index)
+{
+    if (index == SUBTREE_NONE) {
+        return false;
+    }
+    const struct subtree_node *node = &subtree->nodes[index];
+    for (size_t i = node->parent; i != SUBTREE_NONE; i = subtree->nodes[i].parent) {
+        if ((subtree_shown_mode(&subtree->nodes[i]) & S_IXOTH) == 0) {
+            return false;
+        }
+    }
+    return !subtree_is_dir(node) && node->target == NULL && (node->attr.mode & S_IROTH) != 0;
+}
+
+/* Returns the path of a file that becomes public, and that the pattern nearly matches, or NULL. */
+static const char *find_missed(const struct subtree *wanted, const struct subtree *today,
+                               const char *pattern)
+{
+    for (size_t i = 1; i < wanted->count; i++) {
+        const char *path = wanted->nodes[i].path;
+        if (is_public_file(wanted, i) && !is_public_file(today, subtree_find(today, path)) &&
+            nearly_matches(pattern, path)) {
+            return path;
+        }
+    }
+    return NULL;
+}
+
+bool put_modes_check_typos(const struct put_modes *modes, const struct subtree *today)
+{
+    const struct subtree *wanted = modes->local;
+
+    for (size_t i = 0; modes->privates != NULL && modes->privates[i] != NULL; i++) {
+        const char *pattern = modes->privates[i];
+        const char *missed =
+            hides_a_file(wanted, pattern) ? NULL : find_missed(wanted, today, pattern);
+        if (missed != NULL) {
+            (void)ctl_fail_because(wanted->ctl, wanted->top, ERR_INVALID,
+                                   "--private '%s' matches no file, but nearly matches %s, which "
+                                   "all could then read; correct or remove the pattern",
+                                   ctl_quote(pattern), ctl_quote(missed + 1));
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ---- the output ---- */
 
 void put_modes_print(const struct put_modes *modes)
 {

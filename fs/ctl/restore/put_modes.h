@@ -47,6 +47,14 @@ void put_modes_examine(struct put_modes *modes, const struct subtree_node *node,
 /* Prints an error and returns false if a pattern is empty, or has a comma and matches no file. */
 bool put_modes_check_privates(const struct put_modes *modes);
 
+/* Returns the first pattern that matches no file of `wanted`, or NULL. */
+const char *put_modes_find_unmatched(const struct subtree *wanted, const char *const *privates);
+
+/* Prints an error and returns false if a pattern matches no file, but nearly matches one that others can read in
+ * modes->local and not in `today`. Call this once the modes are chosen. Any other pattern may match nothing, because a
+ * pipeline gives the same patterns for all its directories. */
+bool put_modes_check_typos(const struct put_modes *modes, const struct subtree *today);
+
 /* Prints the warnings on stderr. */
 void put_modes_print(const struct put_modes *modes);
 

@@ -189,6 +189,20 @@ static bool check_target(const struct restore *restore, Wire__Attr *out_above)
     return err == ERR_OK;
 }
 
+/* On failure, prints an error and returns false. */
+static bool check_request(const struct restore *restore)
+{
+    const struct restore_request *request = restore->request;
+
+    if (request == NULL) {
+        return true;
+    }
+    const struct put_modes modes = {.local = &restore->past, .privates = request->privates};
+    return (request->guard == NULL ||
+            request->guard(request->arg, &restore->past, &restore->today)) &&
+           put_modes_check_typos(&modes, &restore->today);
+}
+
 static enum ctl_exit compare_and_send(struct restore *restore)
 {
     const struct restore_request *request = restore->request;
@@ -211,9 +225,7 @@ static enum ctl_exit compare_and_send(struct restore *restore)
                               .today = &restore->today,
                               .condition = request != NULL ? request->condition : NULL,
                               .failed = SUBTREE_NONE};
-        if (!check_target(restore, &plan->above) ||
-            (request != NULL && request->guard != NULL &&
-             !request->guard(request->arg, &restore->past, &restore->today))) {
+        if (!check_target(restore, &plan->above) || !check_request(restore)) {
             return CTL_FAILED;
         }
         err = make_and_send(restore);
