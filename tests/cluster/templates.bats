@@ -155,6 +155,16 @@ version()
     run -1 grep -r -e -secret web1.log 1
 }
 
+@test "the values of a private .qvalues are masked, also without a file of values" {
+    settle web1 'check = cat "$QUORUMFS_DIR/conf"; ! grep -q bad "$QUORUMFS_DIR/conf"'
+    version conf.qtmpl 'bad {{ token }}' .qvalues 'token = shown'
+    fails 3 '*bad shown*' send
+    version conf.qtmpl 'bad {{ token }}' .qvalues 'token = top-secret'
+    run -3 send --private .qvalues
+    [[ $output == *'bad ***'* && $output != *top-secret* ]]
+    run -1 grep top-secret web1.log
+}
+
 @test "an agent masks the installed secret, although the file of values has changed before its start" {
     own_values 'password = first-secret'
     version conf.qtmpl 'pass "{{ password }}"'

@@ -16,7 +16,7 @@ struct context {
     const struct watch_options *options;
     struct workdir workdir;
     struct shell shell;
-    /* Each secret of the host's values that this process has seen, as in mask.h; NULL without that file. */
+    /* Each secret value of this host that the process has seen, as in mask.h; NULL without `install`. */
     struct omap *secrets;
     /* No version could be rendered yet, so the installed files may have secrets that `secrets` lacks. */
     bool may_lack_secrets;

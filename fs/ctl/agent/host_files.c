@@ -143,7 +143,7 @@ static bool open_secrets(struct host_files *files)
     struct context *context = files->context;
     const struct host_rules *rules = &context->options->rules;
 
-    if (rules->values_file == NULL) {
+    if (files->install.place == NULL) {
         return true;
     }
     context->secrets = omap_new();
@@ -153,7 +153,9 @@ static bool open_secrets(struct host_files *files)
         return false;
     }
     context->shell.secrets = context->secrets;
-    render_read_secrets(rules->host, rules->values_file, context->secrets);
+    if (rules->values_file != NULL) {
+        render_read_secrets(rules->host, rules->values_file, context->secrets);
+    }
     return true;
 }
 
@@ -193,7 +195,9 @@ static enum agent_result prepare(struct host_files *files, const struct state *s
     /* The other thread has a map of its own, because the loop goes on relaying output. */
     if (install->secrets != NULL) {
         omap_take(files->context->secrets, install->secrets);
-        files->context->may_lack_secrets = !install->has_committed && install->problem.len != 0;
+        bool has_values = install->rules->values_file != NULL || install->incoming.render.stamp != 0;
+        files->context->may_lack_secrets =
+            has_values && !install->has_committed && install->problem.len != 0;
     }
     if (is_done) {
         return AGENT_OK;

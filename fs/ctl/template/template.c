@@ -192,7 +192,7 @@ static bool is_secret_of_host(struct values *values, const struct piece *piece)
     const struct value *value =
         piece->kind == PIECE_NAME ? values_use(values, piece->name.at, piece->name.len) : NULL;
 
-    return value != NULL && value->is_secret && value->origin == VALUES_OF_HOST;
+    return value != NULL && value->is_secret;
 }
 
 static bool has_secret_of_host(struct values *values, struct span line)

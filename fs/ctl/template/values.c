@@ -111,7 +111,7 @@ static enum err take_assignment(struct parser *parser, const struct ini_line *li
     value->len = strlen(line->value);
     value->origin = file->origin;
     value->is_secret = file->is_secret;
-    if (file->origin == VALUES_OF_HOST && file->is_secret && value->len != 0) {
+    if (file->is_secret && value->len != 0) {
         return omap_put(parser->values->secrets, value->text, value->len, "", 0);
     }
     return ERR_OK;

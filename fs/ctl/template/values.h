@@ -44,7 +44,7 @@ struct values {
     struct ini files[VALUES_ORIGINS];
     ARRAY(struct value) list; /* one for each name */
     struct omap *indexes;     /* from a name to its index in `list` */
-    struct omap *secrets;     /* for mask.h: this host's secret values of VALUES_OF_HOST */
+    struct omap *secrets;     /* for mask.h: this host's secret values */
 };
 
 /* Defines `host`, which must outlive the values. Fails with ERR_MEMORY. Call values_done in any case. */
