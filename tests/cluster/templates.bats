@@ -343,6 +343,38 @@ run_harmful()
     matches "$output" "$expected"
 }
 
+@test "a deploy warns of a section that matches no known host" {
+    version conf.qtmpl '{{ a }}' .qvalues 'a = 1\n[WEB1, wbe2]\na = 2\n[db*]\na = 3'
+    run -0 send --no-hosts --dry-run
+    [[ $output != *warning* ]]
+    settle db1
+    end_process "$AGENT"
+    settle web1
+    for option in --dry-run --modes; do
+        run -0 send "$option"
+        prints "*warning: .qvalues:2: 'wbe2' matches no known host*" grep warning <<<"$output"
+        [ ${#lines[@]} -eq 1 ]
+    done
+}
+
+@test "an agent logs a mistyped name of its values, and only its dry run names those of other agents" {
+    own_values 'password = first-secret' 'passwords = x' 'token = y'
+    version conf.qtmpl 'good {{ password }}' .qvalues 'password = default'
+    send --no-hosts
+    first=$(newest)
+    settle web1 "values = $T/values"
+    version conf.qtmpl 'harmful {{ password }}' .qvalues 'password = default'
+    send
+    run -1 grep warning web1.log
+    own_values 'token = y' 'pasword = second-secret'
+    run -0 quorumctl watch --file web1.conf --dry-run
+    matches "$output" "*values:1: no template uses 'token'*values:2: no template uses 'pasword', and 'password' has its default*"
+    q deploy -w 20 --at "$first" /config/app
+    prints 'good first-secret' cat web1/conf
+    grep "values:2: no template uses 'pasword'" web1.log
+    run -1 grep -e token -e -secret web1.log
+}
+
 @test "a deploy calls no name unused if it leaves out templates" {
     version conf.qtmpl '{{ size }}' .qvalues 'size = 1'
     send --no-hosts

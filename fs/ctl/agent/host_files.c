@@ -195,7 +195,8 @@ static enum agent_result prepare(struct host_files *files, const struct state *s
     /* The other thread has a map of its own, because the loop goes on relaying output. */
     if (install->secrets != NULL) {
         omap_take(files->context->secrets, install->secrets);
-        bool has_values = install->rules->values_file != NULL || install->incoming.render.stamp != 0;
+        bool has_values =
+            install->rules->values_file != NULL || install->incoming.render.stamp != 0;
         files->context->may_lack_secrets =
             has_values && !install->has_committed && install->problem.len != 0;
     }
@@ -226,8 +227,15 @@ enum agent_result host_files_admit(struct host_files *files, const struct agent 
     }
     install->given_values = proven->tried != 0 ? &proven->list[proven->tried - 1] : NULL;
     enum agent_result result = prepare(files, state, install_prepare);
-    if (is_rollback && proven->tried == 0 && install->incoming.render.needs_host_values) {
-        (void)run(files, do_load_values, &job);
+    if (!is_rollback || proven->tried != 0 || !install->incoming.render.needs_host_values) {
+        return result;
+    }
+    (void)run(files, do_load_values, &job);
+    /* A rollback must not replace the host's password by a default. */
+    if (result == AGENT_OK && install->incoming.render.has_typo && proven->count != 0 &&
+        !proven->is_file_proven) {
+        return context_fail(files->context, AGENT_FAILED, "%s has a mistyped name",
+                            install->rules->values_file);
     }
     return result;
 }

@@ -16,9 +16,11 @@
 
 struct review {
     const struct plan *plan;
+    const struct rollout_table *table;
     struct buffer data; /* of the node that was read last */
     struct buffer problem;
-    size_t count; /* of warnings */
+    size_t count;         /* of mistakes */
+    size_t section_count; /* of patterns that match no host */
 };
 
 /* Prints and clears the problem, if there is one. */
@@ -108,6 +110,39 @@ static bool use_values(struct review *review, const struct subtree_node *dir, st
     return err == ERR_OK && !has_unread_templates(review->plan->today, dir);
 }
 
+/* Offline hosts count too. So does one whose name is hidden from this key, and any host before the first has reported. */
+static bool may_match_a_host(const struct rollout_table *table, const char *pattern)
+{
+    char name[HOST_NAME_BYTES_MAX + 1];
+
+    for (size_t i = 0; i < table->report_count; i++) {
+        ProtobufCBinaryData host = table->reports[i]->host;
+        if (host.len == 0) {
+            return true;
+        }
+        (void)snprintf(name, sizeof name, "%.*s", (int)host.len, (const char *)host.data);
+        if (values_section_matches(pattern, name)) {
+            return true;
+        }
+    }
+    return table->report_count == 0;
+}
+
+/* This is no error, because the section may be for a host that is yet to come. */
+static void review_sections(struct review *review, const char *file, const struct values *values)
+{
+    for (size_t i = 0; i < values->sections.count; i++) {
+        const struct values_section *section = &values->sections.items[i];
+        if (!may_match_a_host(review->table, section->pattern) &&
+            ++review->section_count <= WARNINGS_SHOWN) {
+            (void)fprintf(stderr,
+                          "quorumctl: deploy: warning: %s:%d: '%s' matches no known host, so none "
+                          "gets its values; 'quorumctl rollout status --long' lists the hosts\n",
+                          ctl_quote(file), section->line, ctl_quote(section->pattern));
+        }
+    }
+}
+
 static void review_values(struct review *review, const struct subtree_node *node)
 {
     const struct values_file file = {.name = node->path + 1,
@@ -117,17 +152,19 @@ static void review_values(struct review *review, const struct subtree_node *node
     struct values values;
 
     if (values_init(&values, "") == ERR_OK && read_node(review, node) == ERR_OK &&
-        values_add(&values, &file, &review->problem) == ERR_OK &&
-        use_values(review, &review->plan->past->nodes[node->parent], &values)) {
-        (void)values_check_use(&values, file.name, &review->problem);
+        values_add(&values, &file, &review->problem) == ERR_OK) {
+        review_sections(review, file.name, &values);
+        if (use_values(review, &review->plan->past->nodes[node->parent], &values)) {
+            (void)values_check_use(&values, file.name, &review->problem);
+        }
     }
     values_done(&values);
     warn(review);
 }
 
-void deploy_warn_of_templates(const struct plan *plan)
+void deploy_warn_of_templates(const struct plan *plan, const struct rollout_table *table)
 {
-    struct review review = {.plan = plan};
+    struct review review = {.plan = plan, .table = table};
 
     for (size_t i = 1; i < plan->past->count; i++) {
         const struct subtree_node *node = &plan->past->nodes[i];
@@ -140,6 +177,10 @@ void deploy_warn_of_templates(const struct plan *plan)
     if (review.count > WARNINGS_SHOWN) {
         (void)fprintf(stderr, "quorumctl: deploy: warning: %zu more mistakes in templates\n",
                       review.count - WARNINGS_SHOWN);
+    }
+    if (review.section_count > WARNINGS_SHOWN) {
+        (void)fprintf(stderr, "quorumctl: deploy: warning: %zu more sections match no known host\n",
+                      review.section_count - WARNINGS_SHOWN);
     }
     buffer_done(&review.data);
     buffer_done(&review.problem);

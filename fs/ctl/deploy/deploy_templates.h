@@ -4,7 +4,9 @@
  */
 #pragma once
 
+#include "fs/ctl/core/rollout_table.h"
 #include "fs/ctl/restore/restore_plan.h"
 
-/* Warns of the mistakes in the planned version that fail it on every host that renders it. */
-void deploy_warn_of_templates(const struct plan *plan);
+/* Warns of the mistakes in the planned version that fail it on every host that renders it, and of sections of a
+ * .qvalues that match no host of the table. */
+void deploy_warn_of_templates(const struct plan *plan, const struct rollout_table *table);

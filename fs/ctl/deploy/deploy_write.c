@@ -52,7 +52,7 @@ static void show_change(void *arg, const struct plan *plan, uint64_t zxid)
     struct deploy *deploy = arg;
 
     if (plan->local != NULL || deploy->options->is_dry_run) {
-        deploy_warn_of_templates(plan);
+        deploy_warn_of_templates(plan, &deploy->table);
     }
     deploy_print_changes(arg, plan, zxid);
     deploy->has_diff_failed = deploy->options->shows_diff && !deploy_print_diff(plan, deploy->options->privates);

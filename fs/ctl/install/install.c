@@ -327,17 +327,19 @@ static bool prepare_source(struct install *install, bool is_current)
     manifest_done(&install->ignored);
     buffer_clear(&install->problem);
     incoming_done(incoming);
-    *incoming = (struct incoming){.rules = install->rules,
-                                  .installed = &install->installed,
-                                  .store = store_of(install),
-                                  .source = install->source,
-                                  .top = install->place + root_len,
-                                  .render = {.is_current = is_current,
-                                             .reads_earlier = !install->has_committed,
-                                             .given_values = is_current ? NULL : install->given_values,
-                                             .secrets = install->secrets,
-                                             .problem = &install->problem,
-                                             .notes = &install->notes}};
+    *incoming =
+        (struct incoming){.rules = install->rules,
+                          .installed = &install->installed,
+                          .store = store_of(install),
+                          .source = install->source,
+                          .top = install->place + root_len,
+                          .render = {.is_current = is_current,
+                                     .reads_earlier = !install->has_committed,
+                                     .given_values = is_current ? NULL : install->given_values,
+                                     .lists_unknown = install->store != NULL,
+                                     .secrets = install->secrets,
+                                     .problem = &install->problem,
+                                     .notes = &install->notes}};
     (void)files_format(incoming->root, "%.*s", root_len != 0 ? (int)root_len : 1, install->place);
     if (strcmp(incoming->root, install->installed.root) != 0) {
         manifest_done(&install->installed);

@@ -21,6 +21,8 @@
 
 #define READ_FLAGS (O_NONBLOCK | O_CLOEXEC) /* a FIFO must not block the agent */
 
+#define UNKNOWN_NAMES_MAX 100u /* each is compared with all other names */
+
 /* One call of render_copy. */
 struct work {
     struct render *render;
@@ -136,6 +138,40 @@ static bool need_host_values(struct work *work)
                        ? copy_host_values(render->given_values, own)
                        : read_host_values(render->values_file, own, render->problem);
     return is_read && add_host_values(&work->values, render->values_file, own, render->problem);
+}
+
+static void warn_of_unknown_name(struct work *work, const struct value *value)
+{
+    struct render *render = work->render;
+    const char *meant = values_find_meant(&work->values, value);
+    /* The last line of a key in base64 looks like "NAME==". */
+    const char *name = value->is_secret && value->text[0] == '=' ? "***" : value->name;
+
+    if (meant != NULL) {
+        render->has_typo = true;
+        (void)buffer_printf(render->notes,
+                            "warning: %s:%d: no template uses '%s', and '%s' has its default; "
+                            "is the name mistyped?%c",
+                            render->values_file, value->line, name, meant, '\0');
+    } else if (render->lists_unknown) {
+        (void)buffer_printf(render->notes,
+                            "warning: %s:%d: no template uses '%s'; correct it, unless it is for "
+                            "another agent%c",
+                            render->values_file, value->line, name, '\0');
+    }
+}
+
+static void warn_of_unknown_names(struct work *work)
+{
+    const struct values *values = &work->values;
+    size_t count = 0;
+
+    for (size_t i = 0; i < values->list.count && count < UNKNOWN_NAMES_MAX; i++) {
+        if (values_is_unknown(&values->list.items[i])) {
+            warn_of_unknown_name(work, &values->list.items[i]);
+            count++;
+        }
+    }
 }
 
 /* Reads .qvalues, and removes it from the copy. */
@@ -330,6 +366,9 @@ bool render_copy(struct render *render)
         is_done = render_one(&work, render->templates.entries[i].path);
     }
     is_done = is_done && is_ok(values_check_use(&work.values, VALUES_NAME, render->problem));
+    if (is_done && !render->is_current) {
+        warn_of_unknown_names(&work);
+    }
     int error = errno;
     if (render->secrets != NULL && work.values.secrets != NULL) {
         omap_take(render->secrets, work.values.secrets);

@@ -25,9 +25,11 @@ struct render {
     int place_fd; /* -1 if the place is missing */
     const struct manifest *installed;
     bool is_current; /* the host runs this version, so its installed results are the right ones */
-    bool reads_earlier;   /* the installed results may have secrets that the caller does not know */
+    bool reads_earlier; /* the installed results may have secrets that the caller does not know */
+    bool
+        lists_unknown; /* warn of each unknown name of the host's file, not only of a mistyped one */
     const struct host_values *given_values; /* if not NULL, it takes the place of values_file */
-    struct omap *secrets; /* gets the secrets of the host, as in mask.h; may be NULL */
+    struct omap *secrets;   /* gets the secrets of the host, as in mask.h; may be NULL */
     struct buffer *problem; /* gets the mistake that fails the version */
     struct buffer *notes;   /* gets warnings, each with a zero byte */
 
@@ -35,6 +37,7 @@ struct render {
     uint64_t stamp;            /* the same with their modes; 0 if there are none */
     struct manifest templates; /* by the paths of their results; sorted */
     bool needs_host_values;
+    bool has_typo; /* a name in the host's file is probably mistyped, so a default applies */
     struct host_values host_values; /* those that were used, also after a failure */
 };
 

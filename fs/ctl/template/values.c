@@ -65,9 +65,19 @@ static enum err take_section(struct parser *parser, const struct ini_line *line)
         memset(space, ' ', strlen(NO_BREAK_SPACE));
     }
     parser->is_for_host = false;
-    while (patterns != NULL && !parser->is_for_host) {
-        parser->is_for_host =
-            fnmatch(strsep(&patterns, ", \t"), parser->values->host, FNM_CASEFOLD) == 0;
+    while (patterns != NULL) {
+        const struct values_section section = {.pattern = strsep(&patterns, ", \t"),
+                                               .line = parser->ini->line};
+        if (section.pattern[0] == '\0') {
+            continue;
+        }
+        if (values_section_matches(section.pattern, parser->values->host)) {
+            parser->is_for_host = true;
+        }
+        if (parser->file->origin == VALUES_OF_VERSION &&
+            ARRAY_APPEND(&parser->values->sections, section) != ERR_OK) {
+            return ERR_MEMORY;
+        }
     }
     return ERR_OK;
 }
@@ -109,6 +119,7 @@ static enum err take_assignment(struct parser *parser, const struct ini_line *li
     }
     value->text = line->value;
     value->len = strlen(line->value);
+    value->line = parser->ini->line;
     value->origin = file->origin;
     value->is_secret = file->is_secret;
     if (file->is_secret && value->len != 0) {
@@ -195,12 +206,36 @@ enum err values_check_use(const struct values *values, const char *file, struct 
     return ERR_OK;
 }
 
+bool values_section_matches(const char *pattern, const char *host)
+{
+    return fnmatch(pattern, host, FNM_CASEFOLD) == 0;
+}
+
+bool values_is_unknown(const struct value *value)
+{
+    return value->origin == VALUES_OF_HOST && !value->is_used && value->version_line == 0;
+}
+
+const char *values_find_meant(const struct values *values, const struct value *unknown)
+{
+    const struct value *list = values->list.items;
+    struct nearest nearest = {.word = unknown->name};
+
+    for (size_t i = 0; i < values->list.count; i++) {
+        if (list[i].is_used && list[i].origin != VALUES_OF_HOST) {
+            nearest_offer(&nearest, list[i].name);
+        }
+    }
+    return nearest.name;
+}
+
 void values_done(struct values *values)
 {
     for (size_t i = 0; i < VALUES_ORIGINS; i++) {
         ini_done(&values->files[i]);
     }
     ARRAY_DONE(&values->list);
+    ARRAY_DONE(&values->sections);
     omap_free(values->indexes);
     omap_free(values->secrets);
     *values = (struct values){0};

@@ -30,6 +30,13 @@ struct value {
     bool is_used;
     const char *name;
     int version_line; /* its first line in the version's file, or 0 */
+    int line;         /* the line that has given `text`, or 0 */
+};
+
+/* One pattern of a line such as [web*, db1]. */
+struct values_section {
+    const char *pattern;
+    int line;
 };
 
 struct values_file {
@@ -42,9 +49,10 @@ struct values_file {
 struct values {
     const char *host;
     struct ini files[VALUES_ORIGINS];
-    ARRAY(struct value) list; /* one for each name */
-    struct omap *indexes;     /* from a name to its index in `list` */
-    struct omap *secrets;     /* for mask.h: this host's secret values */
+    ARRAY(struct value) list;              /* one for each name */
+    ARRAY(struct values_section) sections; /* of the version's file */
+    struct omap *indexes;                  /* from a name to its index in `list` */
+    struct omap *secrets;                  /* for mask.h: this host's secret values */
 };
 
 /* Defines `host`, which must outlive the values. Fails with ERR_MEMORY. Call values_done in any case. */
@@ -62,6 +70,16 @@ struct nearest_text values_hint(const struct values *values, const char *name);
 
 /* Fails with ERR_CONFIG and a problem if no template has used a name of the version's file, for whichever host. */
 enum err values_check_use(const struct values *values, const char *file, struct buffer *problem);
+
+/* True if the pattern of a section matches the host. */
+bool values_section_matches(const char *pattern, const char *host);
+
+/* True if the host's file gives this value, but neither a template nor the version's file knows its name. That is no
+ * mistake by itself, because one file may serve several agents. */
+bool values_is_unknown(const struct value *value);
+
+/* For an unknown value: returns a similar name that a template uses, but that the host's file does not set, or NULL. */
+const char *values_find_meant(const struct values *values, const struct value *unknown);
 
 void values_done(struct values *values);
 
