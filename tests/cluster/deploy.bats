@@ -18,6 +18,32 @@ kill_at_canary()
     rm "$T/web1.slow"
 }
 
+@test "after a killed deploy, a dry run compares with the version that the hosts run" {
+    two_hosts
+    mkdir -p "$T/new/old/deep"
+    echo gone >"$T/new/old/deep/file"
+    echo same >"$T/new/same"
+    deploy v1
+    good=$(newest)
+    rm -r "$T/new/old"
+    kill_at_canary
+    killed=$(newest)
+    q create /config/app/cert text
+    run -0 deploy v2 --dry-run --diff
+    matches "$output" "*would first roll back*compares with zxid $good.*"$'\n-v1\n+v2\n*\n-gone*'
+    [[ $output == *'has changed cert since the pin'* && $output != *Nothing\ differs* && $output != *same* ]]
+    run -0 deploy v2 --dry-run --exclude cert
+    [[ $output != *warning* ]]
+    q --json deploy --dry-run --exclude cert "$T/new" /config/app >"$T/dry.json"
+    gives ".pinned and .compared_zxid == $good" cat "$T/dry.json"
+    prints $'*\n-v1\n+v2\n*' q deploy --dry-run --diff --exclude cert --at "$killed" /config/app
+    prints '*Nothing differs*' q deploy --dry-run --exclude cert --at "$good" /config/app
+    q --json deploy --exclude cert "$T/new" /config/app >"$T/real.json"
+    [ "$(jq .changes "$T/dry.json")" = "$(jq .changes "$T/real.json")" ]
+    q rollout only web1 /config/app
+    fails 0 '*warning: the deploy would fail at a pin*' deploy v3 --dry-run
+}
+
 @test "a directory goes to the canary and then to all, and the log says who deployed it and why" {
     two_hosts
     prints $'web1 watches /config/app, as a canary\nweb2 watches /config/app\nconf *dry run*' deploy v2 -n --canary web1

@@ -302,8 +302,9 @@ static enum err take_answer(void *arg, size_t item, enum err err, const Wire__An
 {
     struct reader *reader = arg;
     const struct step *step = step_at(reader, item);
+    bool is_gone = reader->subtree->zxid != 0 && (err == ERR_NO_NODE || err == ERR_NOT_DIR);
 
-    if (step->kind == STEP_SETTING && (err == ERR_OK || err == ERR_NO_HISTORY)) {
+    if (step->kind == STEP_SETTING && (err == ERR_OK || err == ERR_NO_HISTORY || is_gone)) {
         err = take_setting(reader, step->index, answer);
     } else if (step->kind == STEP_TARGET && err == ERR_OK) {
         err = take_target(&reader->subtree->nodes[step->index], answer);
@@ -333,6 +334,7 @@ static void send_step(const struct reader *reader, struct pipeline *pipeline, si
     Wire__Address *at = AT_JOINED(subtree);
     switch (step->kind) {
     case STEP_SETTING:
+        at->zxid = 0; /* Settings have no past. */
         pipeline_add(pipeline, REQUEST_HISTORY_READ(at), item, 0);
         break;
     case STEP_TARGET:

@@ -15,6 +15,7 @@
 #include "fs/ctl/deploy/deploy_checks.h"
 #include "fs/ctl/deploy/deploy_hosts.h"
 #include "fs/ctl/deploy/deploy_lock.h"
+#include "fs/ctl/deploy/deploy_pinned.h"
 #include "fs/ctl/deploy/deploy_print.h"
 #include "fs/ctl/deploy/deploy_write.h"
 
@@ -191,7 +192,8 @@ static enum deploy_result dry_run(struct deploy *deploy)
     }
     deploy_warn_of_hosts(deploy);
     deploy_print_hosts(deploy);
-    if (deploy_change(deploy, &zxid) != ERR_OK) {
+    if (ctl_end(deploy->ctl, deploy->options->argument, deploy_review_pin(deploy)) != CTL_OK ||
+        deploy_change(deploy, &zxid) != ERR_OK) {
         return DEPLOY_FAILED;
     }
     deploy_print_plan(deploy);

@@ -26,16 +26,17 @@ struct deploy_options {
 /* The caller of deploy_run sets the first three fields and zeroes the rest. The struct must not move.
  *
  * The driver may read all of `machine`, but writes only two fields: state_zxid and fleet.change. Before the machine's
- * first step, it also uses machine.fleet to check the hosts and to plan a dry run. */
+ * first step, it also uses machine.fleet to check the hosts and to plan a dry run, which sets base_zxid too. */
 struct deploy {
     struct ctl *ctl;
     struct deploy_options *options;
     json_t *json;      /* with --json: the result so far; else NULL */
     struct put *local; /* NULL with --at */
     struct machine machine;
-    uint64_t session;      /* the session that last took or renewed the lock */
-    uint64_t own_pin_zxid; /* the version that an earlier deploy with our key has pinned, or 0 */
-    bool is_base_current;  /* the path had the pinned version until the deploy's change */
+    uint64_t session;       /* the session that last took or renewed the lock */
+    uint64_t own_pin_zxid;  /* the version that an earlier deploy with our key has pinned, or 0 */
+    uint64_t compared_zxid; /* the pinned version with which a dry run compares, or 0 */
+    bool is_base_current;   /* the path had the pinned version until the deploy's change */
     bool has_checked_sizes;
     bool has_diff_failed;
     bool

@@ -109,9 +109,10 @@ static void warn(const struct deploy *deploy, const struct entry *entry, const c
 {
     const Wire__LoggedChange *logged = entry->changes[0].logged;
 
-    (void)fprintf(stderr,
-                  "quorumctl: deploy %s: warning: also rolling back zxid %" PRIu64 " by %s, %s\n",
-                  ESCAPED(deploy->ctl->path), logged->zxid, ESCAPED(logged->writer), why);
+    (void)fprintf(stderr, "quorumctl: deploy %s: warning: %s zxid %" PRIu64 " by %s, %s\n",
+                  ESCAPED(deploy->ctl->path),
+                  deploy->options->is_dry_run ? "it would also roll back" : "also rolling back",
+                  logged->zxid, ESCAPED(logged->writer), why);
 }
 
 static bool is_excluded(const struct deploy *deploy, const struct entry *entry)

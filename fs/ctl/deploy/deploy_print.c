@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/version.h"
 #include "fs/ctl/deploy/deploy_hosts.h"
+#include "fs/ctl/deploy/deploy_pinned.h"
 
 static const struct {
     const char *name;
@@ -453,13 +454,15 @@ static void print_partial(const struct deploy *deploy)
 enum ctl_exit deploy_print_end(const struct deploy *deploy, enum deploy_result result)
 {
     const struct ctl *ctl = deploy->ctl;
+    bool is_pinned =
+        deploy->options->is_dry_run ? deploy_has_pin(deploy) : deploy->machine.lock_zxid != 0;
 
     (void)fflush(stdout);
     if (deploy->json != NULL) {
         ctl_json_print(OBJECT_ADD(json_incref(deploy->json), FIELD("result", results[result].name),
                                   FIELD_IF(ctl->path.len != 0, "path", ctl->path),
                                   FIELD("zxid", deploy->machine.change_zxid),
-                                  FLAG("pinned", deploy->machine.lock_zxid != 0)));
+                                  FLAG("pinned", is_pinned)));
     }
     if (deploy->machine.lock_zxid != 0) {
         print_pin_left(deploy);

@@ -55,7 +55,8 @@ static void show_change(void *arg, const struct plan *plan, uint64_t zxid)
         deploy_warn_of_templates(plan, &deploy->table);
     }
     deploy_print_changes(arg, plan, zxid);
-    deploy->has_diff_failed = deploy->options->shows_diff && !deploy_print_diff(plan, deploy->options->privates);
+    deploy->has_diff_failed =
+        deploy->options->shows_diff && !deploy_print_diff(plan, deploy->options->privates);
 }
 
 static enum err try_change(struct deploy *deploy, uint64_t *out_zxid)
@@ -70,13 +71,14 @@ static enum err try_change(struct deploy *deploy, uint64_t *out_zxid)
                                           .excludes = options->excludes,
                                           .privates = options->privates,
                                           .is_dry_run = options->is_dry_run,
+                                          .base_zxid = deploy->compared_zxid,
                                           .guard = deploy_check_content,
                                           .done = show_change};
         enum err err = restore(deploy, &request);
         *out_zxid = request.zxid;
         return err;
     }
-    enum err err = options->is_dry_run ? put_send(deploy->local, NULL, NULL, out_zxid)
+    enum err err = options->is_dry_run ? put_compare(deploy->local, deploy->compared_zxid)
                                        : put_send(deploy->local, &how, CONDITION(deploy), out_zxid);
     deploy->has_printed_error = err != ERR_OK;
     if (err == ERR_OK) {

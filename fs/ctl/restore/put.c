@@ -45,6 +45,7 @@ struct put {
     struct put_modes modes;
     struct buffer above_acl; /* the default ACL of plan.above */
     struct buffer chunk;
+    uint64_t base_zxid; /* see put_compare */
     uint64_t zxid; /* zxid of the transaction, or 0 if none was applied */
 };
 
@@ -94,12 +95,19 @@ static void compare(struct put *put, struct pipeline *pipeline, size_t index)
     }
     pair->today = today;
     pair->has_same_data = bytes == today->attr.data_bytes;
+    Wire__Address address = *AT_INO(today->attr.ino);
+    if (put->today.zxid != 0) {
+        struct buffer *path = &put->today.path;
+        if (subtree_join(put->today.top, today->path, path) != ERR_OK) {
+            pipeline->err = ERR_MEMORY;
+            return;
+        }
+        address = *AT_PAST(path->data, path->len, put->today.zxid);
+    }
     for (uint64_t at = 0; node->target == NULL && pair->has_same_data && at < bytes;
          at += DATA_CHUNK_BYTES) {
-        pipeline_add(
-            pipeline,
-            REQUEST_DATA(AT_INO(today->attr.ino), .offset = at, .bytes_max = DATA_CHUNK_BYTES),
-            index * CHUNKS_MAX + at / DATA_CHUNK_BYTES, MIN(bytes - at, DATA_CHUNK_BYTES));
+        pipeline_add(pipeline, REQUEST_DATA(&address, .offset = at, .bytes_max = DATA_CHUNK_BYTES),
+                     index * CHUNKS_MAX + at / DATA_CHUNK_BYTES, MIN(bytes - at, DATA_CHUNK_BYTES));
     }
 }
 
@@ -528,6 +536,7 @@ enum err put_send(struct put *put, const struct plan_options *options, Wire__Che
     subtree_done(&put->today);
     put->today = (struct subtree){.ctl = ctl,
                                   .top = (const char *)ctl->path.data,
+                                  .zxid = put->base_zxid,
                                   .marks_unrecorded = true,
                                   .reads_acls = true,
                                   .local = put->options.is_deploy ? NULL : &put->local.subtree,
@@ -535,6 +544,16 @@ enum err put_send(struct put *put, const struct plan_options *options, Wire__Che
                                   .excludes = put->options.excludes};
     err = compare_and_send(put, &empty, options);
     *out_zxid = put->zxid;
+    return err;
+}
+
+enum err put_compare(struct put *put, uint64_t base_zxid)
+{
+    uint64_t zxid = 0;
+
+    put->base_zxid = base_zxid;
+    enum err err = put_send(put, /* options */ NULL, /* condition */ NULL, &zxid);
+    put->base_zxid = 0;
     return err;
 }
 

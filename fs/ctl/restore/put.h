@@ -37,6 +37,9 @@ Wire__Kind put_local_kind(const struct put *put);
 enum err put_send(struct put *put, const struct plan_options *options, Wire__CheckOp *condition,
                   uint64_t *out_zxid);
 
+/* Only compares, with the state that ctl->path had at `base_zxid`, or with the current one if that is 0. */
+enum err put_compare(struct put *put, uint64_t base_zxid);
+
 /* Prints the warnings of a deploy about the last comparison, on stderr. */
 void put_warn(const struct put *put);
 

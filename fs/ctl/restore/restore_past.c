@@ -212,7 +212,7 @@ static enum ctl_exit compare_and_send(struct restore *restore)
         plan_done(plan);
         subtree_done(&restore->today);
         enum err err = subtree_read(&restore->today);
-        if (err == ERR_OK && is_in_place(restore)) {
+        if (err == ERR_OK && is_in_place(restore) && restore->today.zxid == 0) {
             err = mark_unseen(&restore->past, &restore->today);
         }
         if (err == ERR_BAD_VERSION && tries < PLAN_TRIES_MAX) {
@@ -252,12 +252,14 @@ static enum ctl_exit read_and_restore(struct restore *restore, const char *argum
                                      .reads_acls = true,
                                      .skipped = kept,
                                      .excludes = excludes};
-    restore->today = (struct subtree){.ctl = ctl,
-                                      .top = to,
-                                      .marks_unrecorded = true,
-                                      .reads_acls = true,
-                                      .skipped = kept,
-                                      .excludes = excludes};
+    restore->today =
+        (struct subtree){.ctl = ctl,
+                         .top = to,
+                         .zxid = restore->request != NULL ? restore->request->base_zxid : 0,
+                         .marks_unrecorded = true,
+                         .reads_acls = true,
+                         .skipped = kept,
+                         .excludes = excludes};
     enum err err = subtree_read(&restore->past);
     if (err != ERR_OK) {
         return subtree_fail(&restore->past, err);

@@ -23,6 +23,8 @@ struct restore_request {
     const char *const *privates;
     bool may_remove; /* if the path did not exist at at_zxid, remove it instead of failing */
     bool is_dry_run;
+    uint64_t
+        base_zxid;     /* if not 0, a dry run compares with this state instead of the current one */
     plan_guard *guard; /* may be NULL; called after each read of the current state */
     /* May be NULL. Called after a success, with the plan and the value of `zxid`. */
     void (*done)(void *arg, const struct plan *plan, uint64_t zxid);
