@@ -79,12 +79,30 @@ static bool has_unknown_address(const Wire__Answer *answer)
     return false;
 }
 
+/* A key for one directory does not see member->address. Replicas on separate hosts usually have the same loopback
+ * address for clients, and replicas on one host cannot. */
+static bool is_on_replicas_host(const struct client *client, const Wire__Answer *answer,
+                                const Wire__Member *member)
+{
+    if (member->address.len != 0) {
+        return is_loopback(member->address);
+    }
+    for (size_t i = 0; i < answer->n_members; i++) {
+        const ProtobufCBinaryData *own = &answer->members[i]->clients;
+        if (answer->members[i]->id == client->status.replica) {
+            return is_loopback(*own) && (own->len != member->clients.len ||
+                                         memcmp(own->data, member->clients.data, own->len) != 0);
+        }
+    }
+    return false;
+}
+
 static bool has_other_in_reach(const struct client *client, const Wire__Answer *answer)
 {
     for (size_t i = 0; i < answer->n_members; i++) {
         const Wire__Member *member = answer->members[i];
         if (member->id != client->status.replica && member->clients.len != 0 &&
-            (!is_loopback(member->clients) || is_loopback(member->address))) {
+            (!is_loopback(member->clients) || is_on_replicas_host(client, answer, member))) {
             return true;
         }
     }

@@ -39,6 +39,21 @@ JOB=': >"$0"; exec sleep 1000'
 }
 
 # bats test_tags=large
+@test "an agent with a key for one directory fails over on one host, and does not warn" {
+    start_with_key
+    ctl 1 create --dir /app
+    ctl 1 create /app/conf v1
+    ctl 1 key add app --read-only --path /app --output "$T/app.key"
+    in_background quorumctl --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/app.key" watch --install "$T/conf" \
+        --state "$T/state" /app/conf >"$T/agent.log" 2>&1
+    wait_for 20 grep ":${CLIENT_PORTS[3]}" "$T/state/members"
+    kill_replica 1
+    ctl 2 set /app/conf v2
+    wait_for 30 prints v2 cat "$T/conf"
+    not grep 'cannot fail over' "$T/agent.log"
+}
+
+# bats test_tags=large
 @test "lock and elect keep their jobs when the named replica dies" {
     start_with_key
     for command in lock elect; do
