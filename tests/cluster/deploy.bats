@@ -101,7 +101,7 @@ has the version of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     two_hosts
     stall web1 v2 --canary web1
     q create /config/app/other mine
-    ends_with 4 v2 '*was changed meanwhile*not rolled back*its pin is left*'
+    ends_with 4 v2 '*was changed meanwhile*not rolled back*its pin is left*until it reaches a majority*'
     prints mine q get /config/app/other
     rm "$T/web1.slow"
     wait_for 10 installed web1 v1 v2 v1
@@ -147,6 +147,15 @@ has the version of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
 
 # `make test` runs only the main cases above.
 # bats file_tags=large
+
+@test "a deploy that fails without a change says that it rolls nothing back" {
+    two_hosts
+    q set /config/app/conf - <<<bad
+    run -3 q rollout wait -w 20 /config/app
+    fails 3 '*had this version already, so nothing is rolled back*--at*' deploy bad -w 20
+    run -3 deploy bad2 -w 20
+    [[ $output == *'Rolled back'* && $output != *'nothing is rolled back'* ]]
+}
 
 @test "a deploy that has lost its turn changes nothing more" {
     two_hosts

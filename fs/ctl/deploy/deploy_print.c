@@ -420,7 +420,8 @@ static void print_pin_left(const struct deploy *deploy)
     if (machine->sent_result != DEPLOY_FAILED && machine->result == DEPLOY_FAILED) {
         what = "it is unknown whether the change was kept, or its pin is left";
     } else if (machine->feature_level >= FEATURE_LIVE_STAGES) {
-        what = "its pin is left, and the hosts return to the pinned version";
+        what = "its pin is left, and a host keeps the change until it reaches a majority of the "
+               "replicas, which sends it back to the pinned version";
     }
     (void)fprintf(stderr, "quorumctl: deploy %s: %s; the next deploy ends the pin, or:\n",
                   ESCAPED(deploy->ctl->path), what);
@@ -454,6 +455,8 @@ static void print_partial(const struct deploy *deploy)
 enum ctl_exit deploy_print_end(const struct deploy *deploy, enum deploy_result result)
 {
     const struct ctl *ctl = deploy->ctl;
+    bool has_failed_on_hosts = deploy->machine.fleet.change.zxid != 0 &&
+                               (result == DEPLOY_REFUSED || result == DEPLOY_INCOMPLETE);
     bool is_pinned =
         deploy->options->is_dry_run ? deploy_has_pin(deploy) : deploy->machine.lock_zxid != 0;
 
@@ -469,6 +472,11 @@ enum ctl_exit deploy_print_end(const struct deploy *deploy, enum deploy_result r
     }
     if (result == DEPLOY_PARTIAL) {
         print_partial(deploy);
+    } else if (has_failed_on_hosts && deploy->machine.change_zxid == 0) {
+        (void)fprintf(stderr,
+                      "quorumctl: deploy %s: %s; the tree had this version already, so nothing is "
+                      "rolled back; repair the hosts, deploy a fix, or go back with --at\n",
+                      ESCAPED(ctl->path), results[result].text);
     } else if (results[result].text != NULL) {
         (void)fprintf(stderr, "quorumctl: deploy %s: %s\n", ESCAPED(ctl->path),
                       results[result].text);
