@@ -104,7 +104,14 @@ static enum ending ending_of(const char *output)
     if (exited_us <= entered_us) {
         return has(output, "RemainAfterExit", "yes") ? ENDING_STOP : ENDING_UNKNOWN;
     }
-    return left_us < exited_us ? ENDING_STOP : ENDING_EXIT;
+    if (left_us >= exited_us) {
+        return ENDING_EXIT;
+    }
+    /* STOPPING=1 ends the state "active" too, and systemd does not show who has begun the stop. A crash must not pass for
+     * one, so only a service that systemd had to kill counts as stopped. */
+    bool may_announce = has(output, "Type", "notify") || has(output, "Type", "notify-reload");
+    bool has_failed = has_bad_result(output) && !has(output, "Result", "timeout");
+    return may_announce && has_failed ? ENDING_UNKNOWN : ENDING_STOP;
 }
 
 /* A unit that starts on demand may exit when it is idle. One that remains after an exit was stopped later. */
