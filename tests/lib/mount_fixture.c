@@ -352,6 +352,8 @@ static void note_op(struct fixture_call *call, const Wire__Op *op, bool tell_me)
         note_ino(text, op->remove->at->ino);
     } else if (op->body_case == WIRE__OP__BODY_LOCK) {
         note_lock(text, op->lock);
+        call->lock_start = op->lock->start;
+        call->lock_end = op->lock->end;
     } else if (op->body_case == WIRE__OP__BODY_WRITE) {
         note_write(call, op->write);
     } else if (op->body_case == WIRE__OP__BODY_MULTI && op->multi->n_parts == 1) {

@@ -41,6 +41,8 @@ struct fixture_call {
     uint64_t upload;     /* of a WriteOp, UploadOp or ChunkOp */
     uint32_t chunk;      /* the number of a ChunkOp */
     uint64_t chunk_hash; /* XXH3 of its data, or 0 for other calls */
+    uint64_t lock_start; /* the range of a LockOp */
+    uint64_t lock_end;
     bool is_answered;
 };
 

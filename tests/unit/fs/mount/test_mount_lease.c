@@ -195,6 +195,35 @@ TEST_F(a_dead_descriptor_unlocks)
     assert_false(lease_is_needed(mount));
 }
 
+/* Sends F_SETLK for ten bytes through the handle. */
+static void set_ten_bytes(struct handle *handle, short type, off_t start)
+{
+    struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)handle, .lock_owner = USUAL_OWNER};
+    struct flock lock = {.l_type = type, .l_start = start, .l_len = 10, .l_pid = getpid()};
+    ops_setlk(fixture_request("fcntl"), FILE_NODEID, &fi, &lock, 0 /* sleep */);
+}
+
+TEST_F(an_unlock_through_one_dead_descriptor_leaves_the_ranges_of_another)
+{
+    struct handle *other = file_open(O_RDWR, getpid());
+    set_ten_bytes(locker, F_WRLCK, 20);
+    const struct fixture_call lock = *fixture_call("lock");
+    locks_answer("lock");
+    set_ten_bytes(other, F_WRLCK, 40);
+    locks_answer("lock");
+    locks_invalidate();
+    expect_events("lock; fcntl -> OK; lock; fcntl -> OK");
+    env.status.lease_valid = false;
+    assert_true(lease_is_dead(mount, other));
+    interrupt_lease();
+    set_ten_bytes(locker, F_UNLCK, 20);
+    expect_events("fcntl -> EIO; unlock");
+    assert_int_equal(fixture_call("unlock")->lock_start, 20);
+    assert_int_equal(fixture_call("unlock")->lock_end, lock.lock_end);
+    locks_answer("unlock");
+    assert_true(lease_is_needed(mount));
+}
+
 TEST_F(a_lost_session_leaves_no_lock_that_delays_a_reload)
 {
     locks_take_flock();
