@@ -48,11 +48,11 @@ static struct modules {
 
 enum err modules_new(struct mount *mount)
 {
-    modules =
-        (struct modules){.publishes = {.refused = lease_refused, .published = inject_published},
-                         .tasks = {.is_dead = lease_is_dead, .free_walk = retry_free_walk},
-                         .name_cache.recalled = inject_progress,
-                         .view_nodes.generation = (uint32_t)clock_realtime_ns()};
+    modules = (struct modules){
+        .publishes = {.refused = lease_refused, .published = inject_published},
+        .tasks = {.is_dead = lease_is_dead, .free_walk = retry_free_walk},
+        .name_cache = {.recalled = inject_progress, .is_pending = inject_is_pending},
+        .view_nodes.generation = (uint32_t)clock_realtime_ns()};
     mount->order = &modules.order;
     mount->name_cache = &modules.name_cache;
     mount->names = &modules.names;

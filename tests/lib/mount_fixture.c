@@ -500,11 +500,10 @@ uint64_t inval_lent_name(struct inval *inval, uint64_t parent_nodeid, const char
     return env.pushed_count;
 }
 
-/* The lock of the directory is never free. */
 uint64_t inval_names_done(struct inval *inval)
 {
     (void)inval;
-    return 0;
+    return env.names_done;
 }
 
 void inval_inode_forget(struct inval *inval, uint64_t nodeid)

@@ -122,6 +122,26 @@ PYTHON
 }
 
 # bats test_tags=large
+@test "a thread that borrows a name and then gets no CPU time pauses no reader, and hides no change" {
+    run_script starved.py changes
+}
+
+# bats test_tags=large
+@test "that holds for changes that the mount misses in a reconnect" {
+    umount "$B"
+    ln -s "$T/1/sock" "$T/valve.to"
+    in_background python3 -S "$BATS_TEST_DIRNAME/valve.py"
+    wait_for 10 test -S "$T/valve.sock"
+    QUORUMFS_NAME_CACHE=eager mount_with b "unix:$T/valve.sock"
+    run_script starved.py gap
+}
+
+# bats test_tags=large
+@test "the mounts below cached names stay through changes of their directories and a reload" {
+    run_script covered.py "$B" "${MOUNT_PIDS[b]}"
+}
+
+# bats test_tags=large
 @test "a mount on which the cache would be unsafe works without it, and says why" {
     OPTIONS='-o name_cache,consistency=linearizable' mount_tree c
     is_figure "$T/c" name_cache 0

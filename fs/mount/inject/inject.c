@@ -265,13 +265,15 @@ static bool op_conflicts(const struct inject_op *op, const struct inject_op *old
 
 struct inject_op *inject_next(const struct injection *injection)
 {
+    if (injection->queue == NULL || name_cache_delays_injection(injection->mount)) {
+        return NULL;
+    }
     uint64_t done = inval_inodes_done(injection->mount->inval);
     unsigned looked = 0;
     struct inject_op *op = NULL;
     DL_FOREACH(injection->queue, op)
     {
-        /* A worker waits at no gate, and must not use an outdated name. */
-        if (++looked > LOOK_MAX || name_cache_is_recalling(injection->mount)) {
+        if (++looked > LOOK_MAX) {
             return NULL;
         }
         bool free_to_start = op->order == NULL && op->ticket <= done;

@@ -17,6 +17,7 @@
 #include "common/base/check.h"
 #include "common/base/logging.h"
 #include "fs/mount/mirror_copy/copy.h"
+#include "fs/mount/nodes/name_cache.h"
 
 #define STUCK_MS      5000u /* a worker is abandoned if one operation takes this long */
 #define WATCH_TICK_MS 1000u
@@ -80,6 +81,7 @@ static void on_result(uv_poll_t *poll, int status, int events)
     worker->greets = false;
     if (op != NULL) {
         inject_answered(injection, op, result);
+        name_cache_progress(injection->mount);
     }
     inject_workers_start(injection);
 }

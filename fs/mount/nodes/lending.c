@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The conditions of the name cache that depend on the kernel, the options and the scheduler.
+ * The conditions of the name cache that depend on the kernel and the options.
  */
 #include "fs/mount/nodes/lending.h"
 
 #include <linux/capability.h>
-#include <sched.h>
-#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -15,7 +13,6 @@
 
 /* Before Linux 5.10, a late reply can undo the invalidation of attributes. */
 #define MINOR_WITH_GATES 32u
-#define NICE_STARVING    5 /* a quarter of a CPU beside one busy loop */
 
 const char *lending_find_obstacle(const struct mount *mount)
 {
@@ -49,10 +46,4 @@ const char *lending_find_drawback(const struct mount *mount)
         return "without ptrace permission it needs the option name_cache";
     }
     return NULL;
-}
-
-bool lending_may_starve(pid_t tid)
-{
-    return getpriority(PRIO_PROCESS, (id_t)tid) >= NICE_STARVING ||
-           sched_getscheduler(tid) == SCHED_IDLE;
 }

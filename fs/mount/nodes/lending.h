@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells which mounts and threads may use the name cache (name_cache.h).
+ * Tells which mounts may use the name cache (name_cache.h).
  */
 #pragma once
-
-#include <sys/types.h>
 
 #include "fs/mount/base/mount.h"
 
@@ -15,6 +13,3 @@ const char *lending_find_obstacle(const struct mount *mount);
 
 /* Returns why the cache needs its option here, or NULL. It would be safe, but programs could notice it. */
 const char *lending_find_drawback(const struct mount *mount);
-
-/* Beside a busy loop, such a thread can go without CPU time for seconds. A recall would wait for it. */
-bool lending_may_starve(pid_t tid);

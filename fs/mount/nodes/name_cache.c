@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps a record of each lent name, recalls names, and closes and opens the gates of their directories.
+ * Lends and recalls names, and closes and opens the gates of their directories.
  *
  * Invariant 1: while the kernel may have an outdated lent name, it has no valid attributes of that name's directory.
  * Invariant 2: the kernel starts a loan only when the thread of the lookup (the "borrower") next runs, however late that
- * is. So a loan neither runs out nor is expired until each borrower has shown that it has run. Only dropping the dentry
- * is safe before that.
+ * is, and even if the dentry has been expired or moved since. So a loan ends only when each borrower has shown that it has
+ * run, or when its dentry is dropped.
  * Invariant 3: nothing is lent during a recall. So all recalls end soon, and cannot starve the injection of events.
+ *
+ * A borrower can go without CPU time for seconds, and dropping its dentry would detach the mounts below it. So a recall
+ * also ends when the dentry has the node's present name, because a late start of the loan then does no harm. After another
+ * host's rename, the injection of the event moves the dentry there.
  */
 #include "fs/mount/nodes/name_cache.h"
 
@@ -21,197 +25,15 @@
 #include "fs/mount/base/process.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/lending.h"
+#include "fs/mount/nodes/loan.h"
 #include "fs/mount/nodes/names.h"
 
-#define LOAN_MS         1000u /* also the pause of readers if a name cannot be invalidated */
-#define SLACK_MS        30u   /* the kernel counts in ticks of up to 10 ms, and rounds up */
-#define QUIET_MS        3000u
-#define WITHHOLD_MS     250u /* lets a repeated system call finish, even without a quiet time */
-#define TICK_MS         25u
-#define PROGRESS_TICKS  3u /* at least 10 ms of CPU time; consuming a reply takes microseconds */
-#define LOANS_MAX       65536u /* about 30 MB */
-#define LENT_NAME_BYTES 200u   /* a longer name may be the short form of another */
-
-/* A directory with loans. */
-struct gate {
-    UT_hash_handle hh;
-    uint64_t nodeid;
-    struct loan *loans;
-    size_t counts[LOAN_STATES];
-    uint64_t closing; /* the number of the last closing, or 0 if the gate has opened since */
-    /* A system call of this host that holds the directory's lock, and may still have to remove or move a lent dentry. */
-    struct gate_call {
-        uint64_t until_ms; /* 0 if there is none */
-        pid_t tid;         /* 0 until it has its reply */
-        struct borrower progress;
-        uint64_t ticket; /* of an invalidation that waits for the lock, or 0 */
-    } call;
-};
-
-struct loan_key {
-    uint64_t dir_nodeid;
-    char name[LENT_NAME_BYTES];
-};
-
-struct loan {
-    struct lent_name lent;
-    struct loan_key key;
-    UT_hash_handle node_hh;
-    UT_hash_handle name_hh; /* `tbl` is NULL once another loan has the name */
-    struct loan *prev;      /* in the list of its state */
-    struct loan *next;
-    struct gate *gate;
-    struct loan *gate_prev;
-    struct loan *gate_next;
-    enum loan_state state;
-    uint64_t nodeid;
-    uint64_t until_ms; /* when it runs out, or the idle_ms at which it is forgotten */
-    unsigned borrowers;
-    bool is_superseded; /* a borrower has got another nodeid, and so drops the dentry */
-    enum recall how;
-    uint64_t ticket; /* of the invalidation of a recall; 0 if that is not queued yet */
-};
-
-/* ---- the tables ---- */
-
-static struct gate *find_gate(const struct mount *mount, uint64_t dir)
-{
-    uint64_t nodeid = inode_nodeid(mount, dir, FACE_DIR);
-    struct gate *gate = NULL;
-    HASH_FIND(hh, mount->name_cache->gates, &nodeid, sizeof nodeid, gate);
-    return gate;
-}
-
-static struct loan *find_by_node(const struct mount *mount, uint64_t ino)
-{
-    struct loan *loan = NULL;
-    HASH_FIND(node_hh, mount->name_cache->by_node, &ino, sizeof ino, loan);
-    return loan;
-}
-
-static struct loan *find_by_name(const struct mount *mount, uint64_t dir, const char *name)
-{
-    struct loan *loan = NULL;
-    size_t len = strlen(name);
-    if (mount->name_cache->by_name != NULL && len < LENT_NAME_BYTES) {
-        struct loan_key key = {.dir_nodeid = inode_nodeid(mount, dir, FACE_DIR)};
-        memcpy(key.name, name, len);
-        HASH_FIND(name_hh, mount->name_cache->by_name, &key, sizeof key, loan);
-    }
-    return loan;
-}
-
-static bool is_active(const struct loan *loan)
-{
-    return loan != NULL && loan->state != LOAN_ENDED;
-}
-
-/* Also moves the loan to the end of its list. */
-static void set_state(struct name_cache *cache, struct loan *loan, enum loan_state state)
-{
-    DL_DELETE(cache->lists[loan->state], loan);
-    DL_APPEND(cache->lists[state], loan);
-    loan->gate->counts[loan->state]--;
-    loan->gate->counts[state]++;
-    loan->state = state;
-}
-
-static void end_loan(struct name_cache *cache, struct loan *loan)
-{
-    set_state(cache, loan, LOAN_ENDED);
-    loan->until_ms = cache->idle_ms + PATH_MEMORY_MS;
-}
-
-static void leave_name(struct name_cache *cache, struct loan *loan)
-{
-    if (loan != NULL && loan->name_hh.tbl != NULL && cache->by_name != NULL) {
-        HASH_DELETE(name_hh, cache->by_name, loan);
-        loan->name_hh.tbl = NULL;
-    }
-}
-
-static void leave_place(struct name_cache *cache, struct loan *loan)
-{
-    leave_name(cache, loan);
-    if (loan->gate != NULL) {
-        DL_DELETE2(loan->gate->loans, loan, gate_prev, gate_next);
-        loan->gate->counts[loan->state]--;
-    }
-}
-
-/* Finds or makes a gate. Returns NULL if memory runs out. */
-static struct gate *use_gate(struct mount *mount, uint64_t dir)
-{
-    struct gate *gate = find_gate(mount, dir);
-    if (gate != NULL || (gate = calloc(1, sizeof *gate)) == NULL) {
-        return gate;
-    }
-    gate->nodeid = inode_nodeid(mount, dir, FACE_DIR);
-    HASH_ADD(hh, mount->name_cache->gates, nodeid, sizeof gate->nodeid, gate);
-    if (gate->hh.tbl == NULL) {
-        free(gate);
-        return NULL;
-    }
-    return gate;
-}
-
-/* Gives a loan its directory and name. Returns false if the name is too long, or if memory runs out. */
-static bool place(struct mount *mount, struct loan *loan, uint64_t dir, const char *name)
-{
-    struct name_cache *cache = mount->name_cache;
-    struct gate *gate = strlen(name) < LENT_NAME_BYTES ? use_gate(mount, dir) : NULL;
-    if (gate == NULL) {
-        return false;
-    }
-    leave_place(cache, loan);
-    leave_name(cache, find_by_name(mount, dir, name));
-    loan->gate = gate;
-    DL_APPEND2(gate->loans, loan, gate_prev, gate_next);
-    gate->counts[loan->state]++;
-    loan->lent.dir = dir;
-    loan->key = (struct loan_key){.dir_nodeid = gate->nodeid};
-    memcpy(loan->key.name, name, strlen(name) + 1);
-    HASH_ADD(name_hh, cache->by_name, key, sizeof loan->key, loan);
-    return loan->name_hh.tbl != NULL;
-}
-
-/* Returns a loan that has ended and has no place, or NULL if there is no room. */
-static struct loan *loan_new(struct name_cache *cache, uint64_t ino)
-{
-    struct loan *loan = HASH_CNT(node_hh, cache->by_node) < LOANS_MAX ? malloc(sizeof *loan) : NULL;
-    if (loan == NULL) {
-        return NULL;
-    }
-    *loan = (struct loan){.lent = {.ino = ino, .name = loan->key.name}, .state = LOAN_ENDED};
-    HASH_ADD(node_hh, cache->by_node, lent.ino, sizeof ino, loan);
-    if (loan->node_hh.tbl == NULL) {
-        free(loan);
-        return NULL;
-    }
-    DL_PREPEND(cache->lists[LOAN_ENDED], loan);
-    return loan;
-}
-
-static void loan_free(struct name_cache *cache, struct loan *loan)
-{
-    leave_place(cache, loan);
-    DL_DELETE(cache->lists[loan->state], loan);
-    HASH_DELETE(node_hh, cache->by_node, loan);
-    free(loan);
-}
-
-static void free_unused_gates(struct name_cache *cache, uint64_t now_ms)
-{
-    struct gate *gate = NULL;
-    struct gate *next = NULL;
-    HASH_ITER(hh, cache->gates, gate, next)
-    {
-        if (gate->loans == NULL && gate->call.until_ms <= now_ms) {
-            HASH_DEL(cache->gates, gate);
-            free(gate);
-        }
-    }
-}
+#define LOAN_MS        1000u /* also the pause of readers if a name cannot be invalidated */
+#define SLACK_MS       30u   /* the kernel counts in ticks of up to 10 ms, and rounds up */
+#define QUIET_MS       3000u
+#define WITHHOLD_MS    250u /* lets a repeated system call finish, even without a quiet time */
+#define TICK_MS        25u
+#define PROGRESS_TICKS 3u /* at least 10 ms of CPU time; consuming a reply takes microseconds */
 
 /* ---- borrowers ---- */
 
@@ -249,14 +71,14 @@ static void confirm(struct mount *mount, size_t i)
     mount->handover->head->borrowers[i] = 0;
     cache->borrowers[i].loan = NULL;
     cache->borrower_count--;
-    if (loan == NULL || --loan->borrowers > 0 || !is_active(loan)) {
+    if (loan == NULL || --loan->borrowers > 0 || !loan_is_active(loan)) {
         return;
     }
     loan->until_ms = mount->handover->head->lent_until_ms;
     if (loan->state == LOAN_LENT && loan->is_superseded) {
-        end_loan(cache, loan);
+        loan_end(cache, loan);
     } else if (loan->state == LOAN_LENT) {
-        set_state(cache, loan, LOAN_LENT);
+        loan_set_state(cache, loan, LOAN_LENT);
     }
 }
 
@@ -304,22 +126,38 @@ static void close_gate(struct mount *mount, struct gate *gate)
     gate->closing = ++mount->name_cache->closings;
 }
 
-/* Queues the invalidation if a suitable one is possible. Otherwise a later call does, or the loan runs out. Dropping a
- * dentry that should stay would detach the mounts below it, so paths rather wait for a slow borrower. */
+/* Like close_gate, for a gate that may have had no loan, and so have been open despite an earlier closing. */
+static void reclose_gate(struct mount *mount, struct gate *gate)
+{
+    gate->closing = 0;
+    close_gate(mount, gate);
+}
+
+/* Queues the invalidation, unless the kernel could only drop a dentry that should stay. The loan must then run out. */
 static void invalidate(struct mount *mount, struct loan *loan)
 {
-    bool expires = loan->borrowers == 0 && mount->fuse_minor >= MINOR_WITH_EXPIRY;
-    if (mount->inval != NULL && (expires || loan->how == RECALL_DROPPING)) {
-        loan->ticket = inval_lent_name(mount->inval, loan->key.dir_nodeid, loan->key.name, expires);
+    bool can_expire = mount->fuse_minor >= MINOR_WITH_EXPIRY;
+    bool drops = loan->how == RECALL_DROPPING && (loan->borrowers > 0 || !can_expire);
+    if (mount->inval != NULL && (can_expire || drops)) {
+        loan->ticket = inval_lent_name(mount->inval, loan->key.dir_nodeid, loan->key.name, !drops);
+        loan->is_final = drops || loan->borrowers == 0;
     }
 }
 
 static void recall(struct mount *mount, struct loan *loan, enum recall how)
 {
-    if (loan == NULL || loan->state != LOAN_LENT) {
+    if (!loan_is_active(loan)) {
         return;
     }
-    set_state(mount->name_cache, loan, LOAN_RECALLED);
+    loan->question = 0;
+    if (loan->state == LOAN_RECALLED) {
+        loan->how = how == RECALL_DROPPING ? how : loan->how;
+        return;
+    }
+    if (mount->name_cache->lists[LOAN_RECALLED] == NULL) {
+        mount->name_cache->round++;
+    }
+    loan_set_state(mount->name_cache, loan, LOAN_RECALLED);
     loan->how = how;
     loan->ticket = 0;
     close_gate(mount, loan->gate);
@@ -327,6 +165,60 @@ static void recall(struct mount *mount, struct loan *loan, enum recall how)
         look_at_borrowers(mount, loan);
     }
     invalidate(mount, loan);
+}
+
+static void recall_after_gap(struct mount *mount, struct loan *loan, enum recall how)
+{
+    if (loan_is_active(loan)) {
+        loan->has_gap = true;
+        recall(mount, loan, how);
+    }
+}
+
+/* True if the dentry of a recalled loan has expired, but a borrower may make it valid again. */
+static bool is_late(const struct mount *mount, const struct loan *loan)
+{
+    return loan->state == LOAN_RECALLED && loan->how == RECALL_KEEPING && loan->borrowers > 0 &&
+           loan->ticket != 0 && loan->ticket <= inval_names_done(mount->inval);
+}
+
+/* True if an injection will move or remove the loan's dentry, even if a later one brings it back. */
+static bool awaits_injection(const struct mount *mount, const struct loan *loan)
+{
+    return mount->name_cache->is_pending(mount, loan->lent.dir, loan->key.name);
+}
+
+/* Returns the loan's inode, or NULL if that cannot tell whether the node still has the lent name. */
+static const struct inode *find_witness(struct mount *mount, const struct loan *loan)
+{
+    const struct inode *node = inode_find(mount, loan->lent.ino);
+    bool knows = node != NULL && node->promised && node->name != NULL && node->attr.links <= 1;
+    return knows && !loan->has_gap ? node : NULL;
+}
+
+/* Ends the recall of a late loan whose name is correct. */
+static void keep_lent(struct name_cache *cache, struct loan *loan)
+{
+    loan_set_state(cache, loan, LOAN_LENT);
+    loan->until_ms = clock_monotonic_ms() + LOAN_MS + SLACK_MS;
+    loan->has_gap = false;
+}
+
+/* Ends a recall, or takes its next step. */
+static void advance_recall(struct mount *mount, struct loan *loan, uint64_t done, uint64_t now_ms)
+{
+    bool is_invalidated = loan->ticket != 0 && loan->ticket <= done;
+    if ((is_invalidated && loan->is_final) || (loan->borrowers == 0 && loan->until_ms <= now_ms)) {
+        loan_end(mount->name_cache, loan);
+    } else if (is_late(mount, loan)) {
+        const struct inode *node = find_witness(mount, loan);
+        if (node != NULL && !node->gone && !awaits_injection(mount, loan) &&
+            inode_is_named(node, loan->lent.dir, loan->key.name, strlen(loan->key.name))) {
+            keep_lent(mount->name_cache, loan);
+        }
+    } else if (is_invalidated || loan->ticket == 0) {
+        invalidate(mount, loan);
+    }
 }
 
 /* Ends the loans that have run out, and forgets those that have ended. */
@@ -337,7 +229,7 @@ static void age_loans(struct name_cache *cache, enum loan_state state, uint64_t 
          loan = next) {
         next = loan->next;
         if (loan->borrowers == 0 && state == LOAN_LENT) {
-            end_loan(cache, loan);
+            loan_end(cache, loan);
         } else if (loan->borrowers == 0) {
             loan_free(cache, loan);
         }
@@ -497,7 +389,7 @@ static bool may_lend(const struct mount *mount, const struct name_offer *offer)
            is_plain(offer->node, offer->nodeid) && is_quiet(mount, offer->dir) &&
            is_quiet(mount, offer->node) && !order_inode_waits(mount, offer->nodeid) &&
            names_find(mount, offer->dir, offer->name, strlen(offer->name), &ino) &&
-           ino == offer->node->ino && !lending_may_starve(offer->tid);
+           ino == offer->node->ino;
 }
 
 /* Compares a reply with the earlier loan of its node. Returns true if the reply may renew that loan. */
@@ -506,13 +398,13 @@ static bool follow_loan(struct mount *mount, struct loan *loan, const struct nam
     bool is_same_name =
         loan->lent.dir == offer->dir->ino && strcmp(loan->key.name, offer->name) == 0;
     bool is_dir = (loan->nodeid & 1) != 0;
-    if (is_active(loan) && !is_same_name) {
+    if (loan_is_active(loan) && !is_same_name) {
         if (is_dir && loan->borrowers > 0) {
             close_all(mount); /* The kernel moves the dentry, and a borrower may renew it there. */
         }
         return false;
     }
-    if (is_active(loan) && (loan->nodeid != offer->nodeid || loan->is_superseded)) {
+    if (loan_is_active(loan) && (loan->nodeid != offer->nodeid || loan->is_superseded)) {
         if (!is_dir && !loan->is_superseded && *offer->dir->dentry.aliases == 0) {
             loan->is_superseded = add_borrower(mount, loan, offer->tid);
         }
@@ -528,7 +420,7 @@ static bool follow_loan(struct mount *mount, struct loan *loan, const struct nam
 double name_cache_lend(struct mount *mount, const struct name_offer *offer)
 {
     struct name_cache *cache = mount->name_cache;
-    struct loan *loan = find_by_node(mount, offer->node->ino);
+    struct loan *loan = loan_find_by_node(mount, offer->node->ino);
     if ((loan != NULL && !follow_loan(mount, loan, offer)) || !may_lend(mount, offer) ||
         strlen(offer->name) >= LENT_NAME_BYTES || cache->borrower_count == HANDOVER_BORROWERS_MAX) {
         return 0.0;
@@ -537,20 +429,21 @@ double name_cache_lend(struct mount *mount, const struct name_offer *offer)
     if (loan == NULL && (loan = loan_new(cache, offer->node->ino)) == NULL) {
         return 0.0;
     }
-    if ((!is_active(loan) && !place(mount, loan, offer->dir->ino, offer->name)) ||
+    if ((!loan_is_active(loan) && !loan_place(mount, loan, offer->dir->ino, offer->name)) ||
         !add_borrower(mount, loan, offer->tid)) {
         return 0.0;
     }
     if (name_cache_gate(mount, offer->dir) == GATE_OPEN) {
         loan->gate->closing = 0; /* It has opened because its last loan ended. */
     }
-    set_state(cache, loan, LOAN_LENT);
+    loan_set_state(cache, loan, LOAN_LENT);
     loan->lent.uid = offer->node->attr.uid;
     loan->lent.mark = mount->change_count;
     loan->lent.lent_ms = uv_now(mount->loop);
     loan->nodeid = offer->nodeid;
     loan->until_ms = clock_monotonic_ms() + LOAN_MS + SLACK_MS;
     loan->is_superseded = false;
+    loan->has_gap = false;
     return LOAN_MS / 1000.0;
 }
 
@@ -567,7 +460,7 @@ void name_cache_note_request(struct mount *mount, pid_t tid)
     }
     struct loan *loan = mount->name_cache->borrowers[i].loan;
     confirm(mount, i);
-    if (loan != NULL && loan->state == LOAN_RECALLED && loan->ticket == 0) {
+    if (loan != NULL && loan->state == LOAN_RECALLED && !loan->is_final) {
         invalidate(mount, loan);
     }
 }
@@ -582,20 +475,20 @@ bool name_cache_age(struct mount *mount, uint64_t idle_ms)
     struct name_cache *cache = mount->name_cache;
     cache->idle_ms = idle_ms;
     age_loans(cache, LOAN_ENDED, idle_ms);
-    free_unused_gates(cache, clock_monotonic_ms());
+    loan_free_unused_gates(cache, clock_monotonic_ms());
     return cache->gates != NULL || cache->by_node != NULL;
 }
 
 const struct lent_name *name_cache_find_node(const struct mount *mount, uint64_t ino)
 {
-    const struct loan *loan = find_by_node(mount, ino);
+    const struct loan *loan = loan_find_by_node(mount, ino);
     return loan != NULL ? &loan->lent : NULL;
 }
 
 const struct lent_name *name_cache_find_name(const struct mount *mount, uint64_t dir,
                                              const char *name)
 {
-    const struct loan *loan = find_by_name(mount, dir, name);
+    const struct loan *loan = loan_find_by_name(mount, dir, name);
     return loan != NULL ? &loan->lent : NULL;
 }
 
@@ -603,12 +496,12 @@ const struct lent_name *name_cache_find_name(const struct mount *mount, uint64_t
 
 void name_cache_recall(struct mount *mount, uint64_t ino, enum recall how)
 {
-    recall(mount, find_by_node(mount, ino), how);
+    recall(mount, loan_find_by_node(mount, ino), how);
 }
 
 void name_cache_recall_kinode(struct mount *mount, uint64_t ino, uint64_t nodeid)
 {
-    struct loan *loan = find_by_node(mount, ino);
+    struct loan *loan = loan_find_by_node(mount, ino);
     if (loan != NULL && loan->nodeid == nodeid) {
         recall(mount, loan, RECALL_DROPPING);
     }
@@ -616,20 +509,21 @@ void name_cache_recall_kinode(struct mount *mount, uint64_t ino, uint64_t nodeid
 
 void name_cache_note_gap(struct mount *mount, const struct inode *node)
 {
-    const struct gate *gate = find_gate(mount, node->ino);
+    const struct gate *gate = loan_find_gate(mount, node->ino);
     for (struct loan *loan = gate != NULL ? gate->loans : NULL; loan != NULL;
          loan = loan->gate_next) {
-        recall(mount, loan, RECALL_KEEPING);
+        recall_after_gap(mount, loan, RECALL_KEEPING);
     }
-    name_cache_recall(mount, node->ino, RECALL_KEEPING);
+    recall_after_gap(mount, loan_find_by_node(mount, node->ino),
+                     node->gone ? RECALL_DROPPING : RECALL_KEEPING);
 }
 
 void name_cache_note_change(struct mount *mount, struct inode *node)
 {
-    struct loan *loan = find_by_node(mount, node->ino);
+    struct loan *loan = loan_find_by_node(mount, node->ino);
     node->quiet_from_ms =
         MAX(node->quiet_from_ms, uv_now(mount->loop) + mount->name_cache->quiet_ms);
-    if (is_active(loan)) {
+    if (loan_is_active(loan)) {
         close_gate(mount, loan->gate);
     }
 }
@@ -641,48 +535,92 @@ void name_cache_note_reclaim(struct mount *mount)
     }
 }
 
+/* Recalls the name of a node that has lost `name` in `dir`. If it has hard links `left`, it may have lent another name. */
+static void recall_loser(struct mount *mount, uint64_t ino, const Wire__Attr *left, uint64_t dir,
+                         ProtobufCBinaryData name)
+{
+    struct loan *loan = loan_find_by_node(mount, left != NULL ? left->ino : ino);
+    bool stays = left != NULL && loan != NULL &&
+                 (loan->lent.dir != dir || strlen(loan->key.name) != name.len ||
+                  memcmp(loan->key.name, name.data, name.len) != 0);
+    recall(mount, loan, stays ? RECALL_KEEPING : RECALL_DROPPING);
+}
+
+/* An injection may move a borrower's dentry to the directory `to` after the node has left it again. A path that has passed
+ * that directory's gate by then would find the node. So that gate closes now. */
+static void recall_moved(struct mount *mount, uint64_t ino, uint64_t to)
+{
+    struct loan *loan = loan_find_by_node(mount, ino);
+    recall(mount, loan, RECALL_KEEPING);
+    if (!loan_is_active(loan) || loan->borrowers == 0) {
+        return;
+    }
+    struct gate *gate = loan_use_gate(mount, to);
+    if (gate == NULL) {
+        close_all(mount);
+        return;
+    }
+    gate->round = mount->name_cache->round;
+    reclose_gate(mount, gate);
+}
+
 void name_cache_note_event(struct mount *mount, const Wire__Event *event)
 {
-    bool is_move = event->kind == WIRE__EVENT_KIND__EVENT_RENAMED;
-    if (is_move || event->kind == WIRE__EVENT_KIND__EVENT_REMOVED) {
-        uint64_t other = event->left_attr != NULL ? event->left_attr->ino : event->replaced_ino;
-        bool stays = event->exchanged || event->left_attr != NULL;
-        name_cache_recall(mount, other, stays ? RECALL_KEEPING : RECALL_DROPPING);
-        name_cache_recall(mount, event->ino, is_move ? RECALL_KEEPING : RECALL_DROPPING);
+    if (event->kind == WIRE__EVENT_KIND__EVENT_REMOVED) {
+        recall_loser(mount, event->ino, event->left_attr, event->parent, event->name);
     }
+    if (event->kind != WIRE__EVENT_KIND__EVENT_RENAMED) {
+        return;
+    }
+    if (event->exchanged) {
+        recall_moved(mount, event->replaced_ino, event->parent);
+    } else {
+        recall_loser(mount, event->replaced_ino, event->left_attr, event->to_parent,
+                     event->to_name);
+    }
+    recall_moved(mount, event->ino, event->to_parent);
 }
 
 void name_cache_note_removal(struct mount *mount, const struct inode *dir, const char *name)
 {
-    struct loan *loan = find_by_name(mount, dir->ino, name);
-    if (is_active(loan) && *dir->dentry.aliases > 0) {
+    struct loan *loan = loan_find_by_name(mount, dir->ino, name);
+    if (loan_is_active(loan) && *dir->dentry.aliases > 0) {
         recall(mount, loan, RECALL_KEEPING); /* The kernel may only remove the name in the alias. */
-    } else if (is_active(loan)) {
+    } else if (loan_is_active(loan)) {
         await_call(mount, loan);
-        end_loan(mount->name_cache, loan);
+        loan_end(mount->name_cache, loan);
     }
-    leave_name(mount->name_cache, loan);
+    loan_leave_name(mount->name_cache, loan);
+}
+
+/* The kernel is about to move the dentry of an active loan. Returns false if the loan cannot follow. */
+static bool follow_dentry(struct mount *mount, struct loan *loan, uint64_t dir, const char *name)
+{
+    await_call(mount, loan);
+    if (!loan_place(mount, loan, dir, name)) {
+        return false;
+    }
+    reclose_gate(mount, loan->gate);
+    loan->ticket = 0; /* A recall starts over at the new name. */
+    loan->question = 0;
+    return true;
 }
 
 /* The kernel moves a dentry together with its loan. `loan` may be NULL. */
 static void move_loan(struct mount *mount, struct loan *loan, const struct inode *from,
                       const struct inode *to, const char *name)
 {
-    if (!is_active(loan)) {
+    if (!loan_is_active(loan)) {
         if (loan != NULL) {
-            (void)place(mount, loan, to->ino, name);
+            (void)loan_place(mount, loan, to->ino, name);
         }
         return;
     }
-    await_call(mount, loan);
     if (*from->dentry.aliases > 0 || *to->dentry.aliases > 0 ||
-        !place(mount, loan, to->ino, name)) {
+        !follow_dentry(mount, loan, to->ino, name)) {
         close_all(mount);
         return;
     }
-    loan->gate->closing = 0; /* The gate may have had no loan, and so have been open. */
-    close_gate(mount, loan->gate);
-    loan->ticket = 0; /* A recall starts over at the new name. */
     if (!may_have_loans(to) || strcmp(name, DATA_NAME) == 0) {
         recall(mount, loan, RECALL_KEEPING);
     }
@@ -694,14 +632,30 @@ void name_cache_note_rename(struct mount *mount, const struct inode *const dirs[
     if (!exchanges) {
         name_cache_note_removal(mount, dirs[1], names[1]);
     }
-    struct loan *other = find_by_name(mount, dirs[1]->ino, names[1]);
-    move_loan(mount, find_by_name(mount, dirs[0]->ino, names[0]), dirs[0], dirs[1], names[1]);
+    struct loan *other = loan_find_by_name(mount, dirs[1]->ino, names[1]);
+    move_loan(mount, loan_find_by_name(mount, dirs[0]->ino, names[0]), dirs[0], dirs[1], names[1]);
     move_loan(mount, other, dirs[1], dirs[0], names[0]);
+}
+
+void name_cache_note_injected_move(struct mount *mount, uint64_t ino, uint64_t from,
+                                   const char *from_name, uint64_t to, const char *to_name)
+{
+    struct loan *loan = loan_find_by_node(mount, ino);
+    if (!loan_is_active(loan) || loan->lent.dir != from || strcmp(loan->key.name, from_name) != 0) {
+        return;
+    }
+    if (!follow_dentry(mount, loan, to, to_name)) {
+        close_all(mount);
+    } else if (loan->state == LOAN_LENT) {
+        recall(mount, loan, RECALL_KEEPING);
+    } else {
+        invalidate(mount, loan);
+    }
 }
 
 void name_cache_note_reply(struct mount *mount, const struct inode *dir, pid_t tid)
 {
-    struct gate *gate = find_gate(mount, dir->ino);
+    struct gate *gate = loan_find_gate(mount, dir->ino);
     if (gate != NULL && gate->call.tid == 0) {
         gate->call.tid = tid;
     }
@@ -719,18 +673,26 @@ void name_cache_progress(struct mount *mount)
     struct loan *next = NULL;
     DL_FOREACH_SAFE(cache->lists[LOAN_RECALLED], loan, next)
     {
-        if ((loan->ticket != 0 && loan->ticket <= done) ||
-            (loan->borrowers == 0 && loan->until_ms <= now_ms)) {
-            end_loan(cache, loan);
-        } else if (loan->ticket == 0) {
-            invalidate(mount, loan);
-        }
+        advance_recall(mount, loan, done, now_ms);
     }
 }
 
 bool name_cache_is_recalling(const struct mount *mount)
 {
     return mount->name_cache->lists[LOAN_RECALLED] != NULL || mount->name_cache->are_all_closed;
+}
+
+bool name_cache_delays_injection(const struct mount *mount)
+{
+    const struct loan *loan = NULL;
+    DL_FOREACH(mount->name_cache->lists[LOAN_RECALLED], loan)
+    {
+        /* A worker needs the old name. But a missed move has not closed the gate of its target (recall_moved). */
+        if (!is_late(mount, loan) || !awaits_injection(mount, loan) || loan->has_gap) {
+            return true;
+        }
+    }
+    return mount->name_cache->are_all_closed;
 }
 
 /* ---- gates ---- */
@@ -740,11 +702,12 @@ enum gate_state name_cache_gate(const struct mount *mount, const struct inode *d
     if (mount->name_cache->are_all_closed) {
         return GATE_AWAITS_NAMES;
     }
-    const struct gate *gate = find_gate(mount, dir->ino);
+    const struct gate *gate = loan_find_gate(mount, dir->ino);
     if (gate == NULL || gate->closing == 0 || mount->inval == NULL) {
         return GATE_OPEN;
     }
-    if (gate->counts[LOAN_RECALLED] > 0 || clock_monotonic_ms() < gate->call.until_ms) {
+    if (gate->counts[LOAN_RECALLED] > 0 || loan_is_coming(mount->name_cache, gate) ||
+        clock_monotonic_ms() < gate->call.until_ms) {
         return GATE_AWAITS_NAMES;
     }
     return gate->counts[LOAN_LENT] > 0 ? GATE_AWAITS_INODES : GATE_OPEN;
@@ -752,7 +715,7 @@ enum gate_state name_cache_gate(const struct mount *mount, const struct inode *d
 
 enum gate_state name_cache_try_gate(struct mount *mount, const struct inode *dir, pid_t tid)
 {
-    struct gate *gate = mount->inval != NULL ? find_gate(mount, dir->ino) : NULL;
+    struct gate *gate = mount->inval != NULL ? loan_find_gate(mount, dir->ino) : NULL;
     if (gate != NULL && clock_monotonic_ms() < gate->call.until_ms &&
         has_call_ended(mount, gate, tid)) {
         gate->call.until_ms = 0;
@@ -760,9 +723,37 @@ enum gate_state name_cache_try_gate(struct mount *mount, const struct inode *dir
     return name_cache_gate(mount, dir);
 }
 
+const char *name_cache_ask(struct mount *mount, const struct inode *dir, uint64_t *out_question)
+{
+    struct name_cache *cache = mount->name_cache;
+    if (mount->inval == NULL || mount->events_missing) {
+        return NULL;
+    }
+    for (size_t i = 0; i < HANDOVER_BORROWERS_MAX; i++) {
+        struct loan *loan = cache->borrowers[i].loan;
+        if (loan != NULL && loan->lent.dir == dir->ino && loan->question == 0 &&
+            is_late(mount, loan) && !awaits_injection(mount, loan) &&
+            find_witness(mount, loan) == NULL) {
+            *out_question = loan->question = ++cache->questions;
+            return loan->key.name;
+        }
+    }
+    return NULL;
+}
+
+void name_cache_answer(struct mount *mount, uint64_t question, const struct inode *found)
+{
+    struct loan *loan = loan_find_by_node(mount, found->ino);
+    if (loan != NULL && loan->question == question && found->promised && mount->inval != NULL &&
+        is_late(mount, loan)) {
+        keep_lent(mount->name_cache, loan);
+        mount->name_cache->recalled(mount);
+    }
+}
+
 void name_cache_open_gate(struct mount *mount, const struct inode *dir, uint64_t closings)
 {
-    struct gate *gate = find_gate(mount, dir->ino);
+    struct gate *gate = loan_find_gate(mount, dir->ino);
     if (gate != NULL && gate->closing <= closings) {
         gate->closing = 0;
     }
@@ -773,5 +764,5 @@ void name_cache_done(struct name_cache *cache)
     while (cache->by_node != NULL) {
         loan_free(cache, cache->by_node);
     }
-    free_unused_gates(cache, UINT64_MAX);
+    loan_free_unused_gates(cache, UINT64_MAX);
 }

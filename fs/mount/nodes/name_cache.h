@@ -102,11 +102,18 @@ void name_cache_note_rename(struct mount *mount, const struct inode *const dirs[
 /* Call for each directory of such a request when thread `tid` has got the reply. */
 void name_cache_note_reply(struct mount *mount, const struct inode *dir, pid_t tid);
 
-/* Call when invalidations have finished. */
+/* Call before the reply to an injected rename, which moves the node's dentry. `from` and `to` are inos. */
+void name_cache_note_injected_move(struct mount *mount, uint64_t ino, uint64_t from,
+                                   const char *from_name, uint64_t to, const char *to_name);
+
+/* Call when invalidations or injections have finished. */
 void name_cache_progress(struct mount *mount);
 
 /* True while the kernel may have an outdated name anywhere. */
 bool name_cache_is_recalling(const struct mount *mount);
+
+/* True while the kernel may have a name that is wrong for an injection worker, which waits at no gate. */
+bool name_cache_delays_injection(const struct mount *mount);
 
 /* ---- gates ---- */
 
@@ -124,13 +131,19 @@ enum gate_state name_cache_gate(const struct mount *mount, const struct inode *d
 /* Like name_cache_gate, for the GETATTR of thread `tid`. First checks whether a change by this host is complete. */
 enum gate_state name_cache_try_gate(struct mount *mount, const struct inode *dir, pid_t tid);
 
+/* Returns a name that keeps the directory's gate closed because the mount cannot tell whether it has changed, or NULL. The
+ * caller must look it up at a replica. If it finds a node, it must call name_cache_answer. */
+const char *name_cache_ask(struct mount *mount, const struct inode *dir, uint64_t *out_question);
+void name_cache_answer(struct mount *mount, uint64_t question, const struct inode *found);
+
 /* `closings` is the value of mount->name_cache->closings from before the wait. A later closing stays in effect. */
 void name_cache_open_gate(struct mount *mount, const struct inode *dir, uint64_t closings);
 
 /*  (none) --> LENT --its node or name changes--> RECALLED --invalidated, or run out--> ENDED --> (none)
- *              | ^                                                                     |  ^
- *              | +---------------------------- lent again ----------------------------+  |
- *              +------------------------------- run out ---------------------------------+  */
+ *             | ^ ^                                 |                                   |  ^
+ *             | | +-- correct, with a late borrower-+                                   |  |
+ *             | +----------------------------- lent again ------------------------------+  |
+ *             +-------------------------------- run out -----------------------------------+  */
 enum loan_state {
     LOAN_LENT,     /* the kernel may use the name, and it is correct */
     LOAN_RECALLED, /* the kernel may still use it, but it may be wrong; the gate is closed */
@@ -148,6 +161,8 @@ struct name_cache {
     uint64_t idle_ms;    /* of the last name_cache_age */
     bool are_all_closed; /* the kernel may have lent names in unknown places */
     uint64_t closings;   /* how often a gate was closed */
+    uint64_t questions;  /* how often name_cache_ask has returned a name */
+    uint64_t round;      /* counts the periods in which names were being recalled */
     struct loan *by_node;
     struct loan *by_name;
     struct loan *lists[LOAN_STATES]; /* LENT and ENDED are sorted by until_ms */
@@ -160,8 +175,10 @@ struct name_cache {
     } borrowers[HANDOVER_BORROWERS_MAX];
     size_t borrower_count;
     struct timer timer;
-    void (*recalled)(
-        struct mount *mount); /* called when recalls have ended by time; set by modules.c */
+    /* Set by modules.c. The first is called when recalls have ended without an invalidation. The second is
+     * inject_is_pending. */
+    void (*recalled)(struct mount *mount);
+    bool (*is_pending)(const struct mount *mount, uint64_t dir, const char *name);
 };
 
 void name_cache_done(struct name_cache *cache);

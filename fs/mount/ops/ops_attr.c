@@ -5,6 +5,8 @@
  */
 #include "fs/mount/ops/ops.h"
 
+#include <string.h>
+
 #include "common/base/clock.h"
 #include "common/base/version.h"
 #include "fs/mount/files/mapped.h"
@@ -31,6 +33,7 @@ struct attr_task {
     bool is_touch;     /* SETATTR: the request looks like part of a touch(1) (note_touch). */
     uint64_t began_ms; /* GETATTR: when `stat` was filled */
     uint64_t closings; /* GETATTR: for name_cache_open_gate */
+    uint64_t question; /* GETATTR: for name_cache_answer */
 };
 
 /* ---- getattr ---- */
@@ -212,6 +215,26 @@ static void open_gate(struct task *task)
     await_gate(task);
 }
 
+static void name_answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    const struct inode *found = ops_take_answer(task, answer);
+    if (err == ERR_OK && found != NULL) {
+        name_cache_answer(task->mount, ((struct attr_task *)(void *)task)->question, found);
+    }
+    await_gate(task);
+}
+
+static void await_names(struct task *task)
+{
+    struct attr_task *get = (void *)task;
+    const char *name = name_cache_ask(task->mount, task->inode, &get->question);
+    if (name != NULL) {
+        task_look_up(task, task->inode->ino, name, strlen(name), name_answered);
+    } else {
+        task_pause(task, await_gate);
+    }
+}
+
 static void await_gate(struct task *task)
 {
     switch (name_cache_try_gate(task->mount, task->inode, ops_tid(task))) {
@@ -219,7 +242,7 @@ static void await_gate(struct task *task)
         pass_gate(task);
         break;
     case GATE_AWAITS_NAMES:
-        task_pause(task, await_gate);
+        await_names(task);
         break;
     case GATE_AWAITS_INODES:
         ((struct attr_task *)(void *)task)->closings = task->mount->name_cache->closings;

@@ -12,6 +12,7 @@
 
 #include "fs/mount/control/own.h"
 #include "fs/mount/inject/inject.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/publish/stat.h"
 
 static bool is_place(const struct inject_place *place, fuse_ino_t nodeid, const char *name)
@@ -218,6 +219,16 @@ static void inject_remove(fuse_req_t req, fuse_ino_t parent, const char *name)
         op != NULL && (op->what.kind == INJECT_UNLINK || op->what.kind == INJECT_RMDIR) ? 0 : EIO);
 }
 
+/* `node` may be NULL. */
+static void note_move(struct mount *mount, const struct inode *node, const struct inject_name *from,
+                      const struct inject_name *to)
+{
+    if (node != NULL && to->parent != INJECT_NOWHERE) {
+        name_cache_note_injected_move(mount, node->ino, from->parent, from->name, to->parent,
+                                      to->name);
+    }
+}
+
 static void inject_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to_parent,
                           const char *to_name, unsigned int flags)
 {
@@ -230,6 +241,10 @@ static void inject_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
     if (op != NULL && op->is_moved && op->stand_in == 0) {
         op->mover = fuse_req_ctx(req)->pid;
         ops_moved_renamed(op->node, to_parent);
+        note_move(task_mount(req), op->node, &op->at, &op->to);
+        if (op->what.kind == INJECT_EXCHANGE) {
+            note_move(task_mount(req), op->other, &op->to, &op->at);
+        }
     }
     if (op != NULL && op->is_moved && op->kinode == 0) {
         kinodes_note_rename(op->node);

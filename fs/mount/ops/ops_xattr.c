@@ -19,6 +19,7 @@
 #include "common/node/acl.h"
 #include "common/node/word.h"
 #include "fs/mount/files/mapped.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/virtual.h"
@@ -180,6 +181,7 @@ void ops_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t si
 {
     enum err err = strlen(name) <= XATTR_NAME_BYTES_MAX ? check_name(name) : ERR_UNSUPPORTED;
     bool is_virtual = virtual_is_name(name);
+    name_cache_note_request(task_mount(req), fuse_req_ctx(req)->pid);
     if (err != ERR_OK || (is_virtual && !virtual_is_known(name))) {
         (void)fuse_reply_err(req, err != ERR_OK ? err_errno(err) : ENODATA);
         return;

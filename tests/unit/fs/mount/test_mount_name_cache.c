@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/nodes/name_cache. The fixture's kernel never finishes the invalidation of a name. The borrower is a
+ * Tests of fs/mount/nodes/name_cache. The fixture's kernel finishes the invalidation of a name only on request. The borrower is a
  * child that spins, so the mount takes it for starved until it has looked twice.
  */
 #include "fs/mount/nodes/name_cache.h"
 
 #include <poll.h>
 #include <signal.h>
+#include <string.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -17,6 +17,19 @@
 #include "tests/lib/mount_fixture.h"
 
 static pid_t child;
+
+static void ignore(struct mount *ignored)
+{
+    (void)ignored;
+}
+
+static const char *pending; /* the name that an injection will change */
+
+static bool is_pending(const struct mount *ignored, uint64_t parent, const char *name)
+{
+    (void)ignored, (void)parent;
+    return strcmp(name, pending) == 0;
+}
 
 static int setup(void **state)
 {
@@ -27,7 +40,11 @@ static int setup(void **state)
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     }
     mount->name_cache->is_on = true;
+    mount->name_cache->recalled = ignore;
+    mount->name_cache->is_pending = is_pending;
+    pending = "";
     mount->fuse_minor = 38;
+    inode_set_name(file, root->ino, "f", 1);
     inode_add_lookup(file, FILE_NODEID);
     names_learn(mount, root, "f", 1, FILE_INO);
     return result;
@@ -51,6 +68,35 @@ static bool lends(void)
                                      .tid = child,
                                      .may_lend = true};
     return name_cache_lend(mount, &offer) > 0.0;
+}
+
+static void finish_invalidations(void)
+{
+    env.names_done = env.pushed_count;
+    name_cache_progress(mount);
+}
+
+/* Counts the invalidations that drop a dentry. */
+static size_t drops(void)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < env.pushed_count; i++) {
+        count += env.pushed[i].name[0] != '\0' && !env.pushed[i].attr_only ? 1 : 0;
+    }
+    return count;
+}
+
+/* Lends the file to the starved child, and lets another host rename it to "g" in `dir`. */
+static void lend_and_move(void)
+{
+    assert_true(lends());
+    name_cache_note_event(mount, EVENT(RENAMED, .ino = FILE_INO, .to_parent = DIR_INO));
+    inode_set_name(file, DIR_INO, "g", 1);
+    pending = "f";
+    assert_true(name_cache_delays_injection(mount));
+    finish_invalidations();
+    assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_NAMES);
+    assert_int_equal(name_cache_gate(mount, dir), GATE_AWAITS_NAMES);
 }
 
 TEST_F(nothing_is_lent_that_is_linked_unpromised_or_newly_changed)
@@ -80,12 +126,6 @@ TEST_F(a_gate_that_closes_again_during_a_wait_stays_closed)
     assert_int_equal(name_cache_gate(mount, root), GATE_OPEN);
 }
 
-TEST_F(nothing_is_lent_to_a_thread_of_low_priority)
-{
-    assert_int_equal(setpriority(PRIO_PROCESS, (id_t)child, 19), 0);
-    assert_false(lends());
-}
-
 TEST_F(a_drain_lends_nothing_and_ends_when_the_loans_have_run_out)
 {
     assert_true(lends());
@@ -104,12 +144,91 @@ TEST_F(the_loan_of_a_starved_thread_is_not_dropped_and_runs_out_a_second_after_t
     /* duration: longer than the loan. The loop must not run, or it would look at the child. */
     (void)poll(NULL, 0, 1100);
     name_cache_progress(mount);
-    assert_int_equal(fixture_invalidations(ROOT_NODEID, "f"), 0);
+    assert_int_equal(drops(), 0);
     name_cache_progress(mount);
     assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_NAMES);
     uint64_t ran_ms = clock_monotonic_ms();
     RUN_UNTIL(name_cache_gate(mount, root) == GATE_OPEN);
     assert_true(clock_monotonic_ms() - ran_ms >= 1000);
+}
+
+TEST_F(a_correct_name_waits_for_no_starved_thread_and_is_recalled_again_at_its_next_change)
+{
+    assert_true(lends());
+    name_cache_recall(mount, FILE_INO, RECALL_KEEPING);
+    assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_NAMES);
+    finish_invalidations();
+    assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_INODES);
+    assert_int_equal(drops(), 0);
+    name_cache_note_event(mount, EVENT(REMOVED, .ino = FILE_INO));
+    assert_int_equal(drops(), 1);
+    assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_NAMES);
+}
+
+TEST_F(the_name_of_a_starved_thread_expires_again_when_the_thread_has_run)
+{
+    lend_and_move();
+    name_cache_note_request(mount, child);
+    name_cache_progress(mount);
+    assert_int_equal(fixture_invalidations(ROOT_NODEID, "f"), 2);
+    assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_NAMES);
+    finish_invalidations();
+    assert_int_equal(name_cache_gate(mount, root), GATE_OPEN);
+}
+
+TEST_F(the_loan_of_a_starved_thread_follows_an_injected_rename)
+{
+    lend_and_move();
+    assert_false(name_cache_delays_injection(mount));
+    name_cache_note_injected_move(mount, FILE_INO, root->ino, "f", DIR_INO, "g");
+    assert_int_equal(name_cache_try_gate(mount, root, getpid()), GATE_AWAITS_NAMES);
+    assert_int_equal(name_cache_gate(mount, dir), GATE_AWAITS_NAMES);
+    finish_invalidations();
+    assert_int_equal(name_cache_try_gate(mount, root, getpid()), GATE_OPEN);
+    assert_int_equal(name_cache_gate(mount, dir), GATE_AWAITS_INODES);
+    name_cache_note_event(mount, EVENT(RENAMED, .ino = FILE_INO, .to_parent = DIR_INO));
+    assert_int_equal(fixture_invalidations(DIR_NODEID, "g"), 2);
+}
+
+TEST_F(a_name_that_has_come_back_waits_for_its_injections)
+{
+    lend_and_move();
+    name_cache_note_event(mount, EVENT(RENAMED, .ino = FILE_INO, .to_parent = root->ino));
+    inode_set_name(file, root->ino, "f", 1);
+    finish_invalidations();
+    assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_NAMES);
+    pending = "";
+    name_cache_progress(mount);
+    assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_INODES);
+    assert_int_equal(name_cache_gate(mount, dir), GATE_OPEN);
+}
+
+TEST_F(a_name_that_is_removed_during_its_recall_is_dropped)
+{
+    lend_and_move();
+    name_cache_note_event(mount, EVENT(REMOVED, .ino = FILE_INO));
+    name_cache_progress(mount);
+    assert_int_equal(drops(), 1);
+    finish_invalidations();
+    assert_int_equal(name_cache_gate(mount, root), GATE_OPEN);
+}
+
+TEST_F(after_a_gap_only_a_fresh_answer_confirms_the_name_of_a_starved_thread)
+{
+    uint64_t old = 0;
+    uint64_t fresh = 0;
+    assert_true(lends());
+    name_cache_note_gap(mount, root);
+    finish_invalidations();
+    assert_string_equal(name_cache_ask(mount, root, &old), "f");
+    assert_null(name_cache_ask(mount, root, &fresh));
+    name_cache_note_gap(mount, file);
+    assert_string_equal(name_cache_ask(mount, root, &fresh), "f");
+    name_cache_answer(mount, old, file);
+    name_cache_answer(mount, fresh, dir);
+    assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_NAMES);
+    name_cache_answer(mount, fresh, file);
+    assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_INODES);
 }
 
 TEST_F(a_loan_follows_a_rename_by_this_host)

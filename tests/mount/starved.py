@@ -1,0 +1,97 @@
+# SPDX-License-Identifier: Apache-2.0
+"""starved.py changes|gap: a thread borrows a name of $B, and then gets no CPU time. Readers of its directory must go on."""
+import contextlib
+import os
+import platform
+import struct
+from collections.abc import Callable, Iterator
+
+import valve
+from mounts import A, ARGS, B, exchange, figure, fork, kill, libc, sync, tell, wait_to_be_told, wait_until, write
+
+SCHED_SETATTR = {'x86_64': 314, 'aarch64': 274}[platform.machine()]
+SCHED_DEADLINE = 6
+
+
+def borrow_and_starve(top: str) -> None:
+    """With SCHED_DEADLINE, a thread that yields is runnable but does not run until its next period, as under a CPU quota."""
+    os.chdir(f'{B}/{top}')
+    for _ in range(3):
+        os.stat('name')
+    libc('syscall', SCHED_SETATTR, 0, struct.pack('IIQiIQQQ', 48, SCHED_DEADLINE, 0, 0, 0, 10**7, 4 * 10**9, 4 * 10**9), 0)
+    tell(f'starves-{top}')
+    while True:
+        os.sched_yield()
+
+
+@contextlib.contextmanager
+def starved_borrower(top: str, is_dir: bool) -> Iterator[None]:
+    for name in 'name', 'other', 'sub':
+        os.makedirs(f'{A}/{top}/{name}/below')
+    write(f'{A}/{top}/stays', 'x')
+    if not is_dir:
+        os.removedirs(f'{A}/{top}/name/below')
+        write(f'{A}/{top}/name', 'x')
+    sync(B)
+    os.stat(f'{B}/{top}/sub')
+    wait_until(lambda: figure(B, 'replay_waiting') == 0)
+    pid = fork(borrow_and_starve, top)
+    try:
+        wait_to_be_told(f'starves-{top}')
+        yield
+    finally:
+        os.sched_setscheduler(pid, os.SCHED_OTHER, os.sched_param(0))
+        kill(pid)
+
+
+def state(mount: str, top: str) -> list:
+    paths = [f'{mount}/{top}/{name}' for name in ('stays', 'name', 'other', 'new', 'sub/new')]
+    return [os.path.exists(path) and os.stat(path)[:2] for path in paths]
+
+
+def expect_no_pause(top: str) -> None:
+    def compare() -> None:
+        sync(B)
+        os.stat(f'{B}/{top}/stays')
+        wait_until(lambda: figure(B, 'replay_waiting') == 0)
+        assert state(B, top) == state(A, top), top
+
+    pid = fork(compare)
+    results = []
+    wait_until(lambda: results.append(os.waitpid(pid, os.WNOHANG)) or results[-1][0] == pid)
+    assert results[-1][1] == 0, top
+
+
+def play(top: str, is_dir: bool, steps: list[Callable[[], object]]) -> None:
+    with starved_borrower(top, is_dir):
+        os.chdir(f'{A}/{top}')
+        for step in steps:
+            step()
+            expect_no_pause(top)
+
+
+def changes() -> None:
+    for is_dir in True, False:
+        play(f'mode{is_dir}', is_dir, [lambda: os.chmod('name', 0o700), lambda: os.chmod('name', 0o500)])
+        play(f'moves{is_dir}', is_dir, [lambda: os.rename('name', 'new'), lambda: os.rename('new', 'sub/new'),
+                                        lambda: (os.rename('sub/new', 'name'), os.rename('name', 'new'))])
+        play(f'exchanges{is_dir}', is_dir, [lambda: exchange('name', 'other'), lambda: exchange('name', 'other')])
+    play('removal', False, [lambda: (os.rename('name', 'new'), os.unlink('new'))])
+    play('links', False, [lambda: (os.link('name', 'new'), os.unlink('new')), lambda: (os.link('name', 'new'), os.unlink('name'))])
+
+
+def gap() -> None:
+    count = valve.counters()
+
+    def missed(function: Callable[..., object], *arguments: str) -> Callable[[], None]:
+        def step() -> None:
+            count[2] += 1  # The connection breaks at the event of this change.
+            function(*arguments)
+        return step
+
+    play('inside', True, [missed(write, 'name/file', 'x')])
+    play('beside', False, [missed(write, 'new', 'x')])
+    play('removal', False, [missed(os.unlink, 'name')])
+
+
+{'changes': changes, 'gap': gap}[ARGS[0]]()
