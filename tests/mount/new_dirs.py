@@ -30,4 +30,5 @@ def cover_new_directory(prefix: str, lookers: list[str]) -> None:
 
 cover_new_directory('a', [])
 cover_new_directory('b', ['b99', 'b99'])
-cover_new_directory('c', ['.quorumfs?parked'])
+for letter in 'cdef':
+    cover_new_directory(letter, ['.quorumfs?parked'])

@@ -166,6 +166,25 @@ static int do_create(int dir, const struct inject_order *order)
     return close(fd);
 }
 
+/* Sends a request that queues behind all lookups that the move of a dentry has overtaken. */
+static void await_lookups(int dir)
+{
+    (void)statx(dir, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0});
+}
+
+static int do_mkdir(int dir, const struct inject_order *order)
+{
+    if (order->parks) {
+        /* This fails with EEXIST. Unlike stat(2), it waits until no other lookup can move the dentry back. */
+        (void)mkdirat(dir, INJECT_PARKING_NAME, 0);
+    }
+    int result = mkdirat(dir, order->at.name, order->what.mode & 07777u);
+    if (result == 0 && order->parks) {
+        await_lookups(dir); /* A later ENOENT for the parking name would drop the dentry. */
+    }
+    return result;
+}
+
 static int do_rename(int dir, int to, const struct inject_order *order)
 {
     struct stat found;
@@ -174,8 +193,7 @@ static int do_rename(int dir, int to, const struct inject_order *order)
     int result = renameat2(dir, order->at.name, to, order->to.name,
                            order->what.kind == INJECT_EXCHANGE ? RENAME_EXCHANGE : 0);
     if (result == 0) {
-        /* This request queues behind all lookups that the rename has overtaken (inject_note_lookup). */
-        (void)statx(dir, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0});
+        await_lookups(dir); /* for inject_note_lookup */
     }
     if (result == 0 && S_ISDIR(order->what.mode)) {
         /* The directory that was moved may have been an empty stand-in (inject.h). Look up the real directory, so that
@@ -201,11 +219,7 @@ static int do_in(int dir, int to, const struct inject_order *order)
     case INJECT_NODE:
         return mknodat(dir, name, order->what.mode, order->what.rdev);
     case INJECT_DIR:
-        if (order->parks) {
-            /* This fails with EEXIST. Unlike stat(2), it waits until no other lookup can move the dentry back. */
-            (void)mkdirat(dir, INJECT_PARKING_NAME, 0);
-        }
-        return mkdirat(dir, name, order->what.mode & 07777u);
+        return do_mkdir(dir, order);
     case INJECT_SYMLINK:
         return symlinkat("-", dir, name); /* The daemon knows the real target. */
     case INJECT_UNLINK:

@@ -90,11 +90,13 @@ void ops_inject_lookup_parked(fuse_req_t req, fuse_ino_t parent)
         (void)fuse_reply_err(req, ENOENT);
         return;
     }
-    /* Other programs find the directory too, because a failed lookup of theirs would detach its mounts. */
-    reply_entry(req, parent, dir, FACE_DIR);
-    if (op != NULL && op->node == dir) {
-        op->parked_nlookup = dir->nlookup[FACE_DIR];
+    if (op == NULL || op->node != dir) {
+        /* Success could park the dentry again after the mkdir, and any other error would drop it with its mounts. */
+        (void)fuse_reply_err(req, ENOMEM);
+        return;
     }
+    reply_entry(req, parent, dir, FACE_DIR);
+    op->parked_nlookup = dir->nlookup[FACE_DIR];
 }
 
 bool ops_inject_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
