@@ -257,8 +257,8 @@ static bool plan_and_replace(struct work *work)
     if (!workdir_path(install->workdir, PENDING, file) || !manifest_save(plan, file)) {
         (void)fail_in_workdir(install);
         if (!install->is_open) {
-            (void)unlinkat(install->workdir->fd, PENDING,
-                           0); /* It exists if only its sync has failed. */
+            /* PENDING exists if only the sync of its directory has failed. */
+            (void)unlinkat(install->workdir->fd, PENDING, 0);
         }
         return false;
     }
