@@ -183,6 +183,7 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
 
 void adopt_prepare(struct mount *mount)
 {
+    client_get_key(mount->client, &mount->handover->access->left_session);
     versions_save(mount);
     inherited_save(mount);
     size_t count = 0;

@@ -23,6 +23,7 @@
 #include "fs/mount/changes/changes.h"
 #include "fs/mount/changes/copy_switch.h"
 #include "fs/mount/control/own.h"
+#include "fs/mount/former_session.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
@@ -72,11 +73,11 @@ struct life {
     bool is_delayed;         /* the start has taken longer than START_DEADLINE_MS */
     struct reload reload;
     int exit_code;
-    uint64_t previous_session; /* session of the previous process if that was killed, else 0 */
-    uint64_t restores;         /* number of ensemble restores that the mount has handled */
-    bool seeks_former_root;    /* the subtree's path is gone, so the takeover asks for the ino */
-    bool is_adopting;          /* adopt_nodes is running */
-    uv_timer_t timer;          /* shared by three phases: start, reload and shutdown */
+    struct former_session former_session;
+    uint64_t restores;      /* number of ensemble restores that the mount has handled */
+    bool seeks_former_root; /* the subtree's path is gone, so the takeover asks for the ino */
+    bool is_adopting;       /* adopt_nodes is running */
+    uv_timer_t timer;       /* shared by three phases: start, reload and shutdown */
     uint64_t drain_until_ms;
     uv_timer_t root_timer; /* on_turn_away before the mount is served, and then look_for_root */
     bool looks_for_root;   /* a lookup of the root is in flight */
@@ -119,7 +120,8 @@ static void on_drain(uv_timer_t *timer)
     struct life *life = timer->data;
     uint64_t now_ms = uv_now(&life->loop);
     bool is_drained = !publish_all(&life->mount) || now_ms >= life->drain_until_ms;
-    if (is_drained && !job_claims_keep_session(&life->mount)) {
+    if (former_session_stop(&life->former_session) && is_drained &&
+        !job_claims_keep_session(&life->mount)) {
         CHECK(uv_timer_stop(timer) == 0);
         begin_close(life);
     }
@@ -225,14 +227,6 @@ static void fail_start(void *arg)
     }
 }
 
-static void on_previous_session_ended(void *arg, enum err err, const Wire__Answer *answer)
-{
-    const struct life *life = arg;
-    (void)answer;
-    log_info("life", "former_session", "session=%llu end=%s",
-             (unsigned long long)life->previous_session, err_name(err));
-}
-
 /* INIT is done: the mount is ready for programs. */
 static void on_serving(void *arg)
 {
@@ -248,12 +242,7 @@ static void on_serving(void *arg)
     supervisor_serving(device_descriptor(life->mount.device),
                        device_can_resend(life->mount.device));
     report_start(life, "");
-    /* End the previous process's session, so that other clients need not wait for its orphaned locks. Only an
-     * administrator may do this. If the request is refused, the session ends at its timeout. */
-    if (life->previous_session != 0) {
-        (void)mount_ask(&life->mount, REQUEST_SESSION_KILL(life->previous_session),
-                        on_previous_session_ended, life);
-    }
+    former_session_end(&life->former_session, &life->mount);
     if (!mount_is_whole_tree(&life->mount)) {
         CHECK(uv_timer_start(&life->root_timer, look_for_root, ROOT_TICK_MS, ROOT_TICK_MS) == 0);
     }
@@ -614,7 +603,7 @@ static enum err inherit(struct life *life)
         return ERR_MEMORY;
     }
     const struct handover_head old = *handover->head;
-    life->previous_session = old.session;
+    life->former_session.id = old.session;
     if (supervisor_device() < 0) {
         handover_clear(handover);
         handover->head->remounted = old.remounted;

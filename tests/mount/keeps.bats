@@ -54,6 +54,25 @@ start()
     exec 7<&-
 }
 
+@test "a reload leaves no request of the old program in the queue of a lock" {
+    local holder waiter
+    start
+    mount_with a -o "key=$T/a.key,session_timeout=600" "$SERVER"
+    mount_with b "unix:$T/1/sock"
+    in_background flock --no-fork "$B/lock" sleep 1000
+    holder=$!
+    wait_for 10 is_locked "$A/lock"
+    in_background flock "$A/lock" touch "$T/had it"
+    waiter=$!
+    is_queued() { ctl 1 locks /lock | grep -q waits; }
+    wait_for 10 is_queued
+    kill -HUP "${HOLDERS[a]}"
+    wait_for 20 logs event=mounted 2
+    kill "$holder"
+    wait_for 20 test -e "$T/had it"
+    wait "$waiter"
+}
+
 @test "a mount and a watch say that their key was removed, and a reload gives the mount a new one" {
     local watcher status=0
     start

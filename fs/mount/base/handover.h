@@ -132,6 +132,8 @@ struct handover_access {
     struct tls_psk key; /* the name is "" if there is none */
     struct lookup_record addresses[LOOKUPS_MAX];
     char roster[ROSTER_BYTES];
+    struct client_key
+        left_session; /* of the process before the last reload; an older program leaves none */
 };
 
 struct handover {
