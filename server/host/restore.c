@@ -177,7 +177,7 @@ enum err restore(const struct config *config, const char *path, const char *take
     return buffer_printf(
         text,
         "Restored as of entry %" PRIu64 ". Start this replica: it is an ensemble of its own.\n"
-        "Add the others with empty directories: quorumd --join, then quorumctl members add.\n"
+        "Add the others with empty directories and new ids: quorumctl members add.\n"
         "Hosts with keys can connect only if the snapshot was saved --with-keys. Otherwise add\n"
         "each key again, with its options: quorumctl key add NAME --file FILE.\n",
         at.index);
