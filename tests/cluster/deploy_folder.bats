@@ -69,15 +69,6 @@ have_modes()
     have_modes ssl/site.key:600
 }
 
-@test "a mistyped --exclude gets a warning, and --diff then prints no lines" {
-    echo top-secret >"$T/new/site.key"
-    run -0 send --dry-run --diff --exclude '*.kye'
-    [[ $output == *'nearly matches site.key'* && $output != *top-secret* ]]
-    touch "$T/new/other.kye"
-    run -0 send --dry-run --diff --exclude '*.kye' --exclude '*.bak'
-    [[ $output != *warning* && $output == *top-secret* ]]
-}
-
 @test "a directory without files needs --allow-empty" {
     rm "$T/new/conf"
     fails 1 '*remove all files*--allow-empty*' send

@@ -123,30 +123,18 @@ static bool print_path(struct review *review, const char *path, const struct sub
     return print_lines(review, old, new);
 }
 
-/* Returns true if a pattern may have missed a secret. */
-static bool warn_of_patterns(const struct plan *plan, const char *const *privates)
-{
-    const char *pattern = put_modes_find_unmatched(plan->past, privates);
-    const char *option = pattern != NULL ? "--private" : "--exclude";
-
-    if (pattern == NULL &&
-        (plan->local == NULL ||
-         put_modes_find_unexcluded(plan->local, plan->today, &pattern) == NULL)) {
-        return false;
-    }
-    (void)printf("No lines are shown, because %s '%s' matches no file; correct or remove it.\n",
-                 option, ctl_quote(pattern));
-    return true;
-}
-
 bool deploy_print_diff(const struct plan *plan, const char *const *privates)
 {
     const struct subtree *today = plan->today;
     const struct subtree *wanted = plan->past;
     struct review review = {.plan = plan, .is_in_private_dir = has_private_ancestor(today)};
+    const char *unmatched = put_modes_find_unmatched(wanted, privates);
     bool is_done = true;
 
-    if (warn_of_patterns(plan, privates)) {
+    if (unmatched != NULL) {
+        (void)printf("No lines are shown, because --private '%s' matches no file; correct or "
+                     "remove it.\n",
+                     ctl_quote(unmatched));
         return true;
     }
     for (size_t i = 0; is_done && i < wanted->count; i++) {

@@ -120,23 +120,7 @@ static const char *path_below(const struct local_tree *local, const FTSENT *entr
     return entry->fts_level != FTS_ROOTLEVEL ? entry->fts_path + top_len : "";
 }
 
-static bool is_excluded(struct local_tree *local, const FTSENT *entry)
-{
-    const char *const *excludes = local->subtree.excludes;
-    bool has_match = false;
-
-    for (size_t i = 0; excludes != NULL && excludes[i] != NULL; i++) {
-        const char *const patterns[] = {excludes[i], NULL};
-        if (subtree_excludes(&(struct subtree){.excludes = patterns}, path_below(local, entry),
-                             /* is_dir */ entry->fts_info == FTS_D)) {
-            local->has_excluded[i] = true;
-            has_match = true;
-        }
-    }
-    return has_match;
-}
-
-static bool is_left_out(struct local_tree *local, const FTSENT *entry)
+static bool is_left_out(const struct local_tree *local, const FTSENT *entry)
 {
     bool looks = local->skips_version_control && entry->fts_level != FTS_ROOTLEVEL;
 
@@ -145,7 +129,8 @@ static bool is_left_out(struct local_tree *local, const FTSENT *entry)
             return true;
         }
     }
-    return is_excluded(local, entry);
+    return subtree_excludes(&local->subtree, path_below(local, entry),
+                            /* is_dir */ entry->fts_info == FTS_D);
 }
 
 static bool read_small(const char *name, size_t len, char out[static KEY_FILE_BYTES])

@@ -15,7 +15,6 @@ struct local_tree {
     bool skips_version_control; /* leave out .git and its like */
     const char *key_file;       /* leave out files with its content, and warn of them */
     size_t key_bytes;
-    bool has_excluded[CTL_LIST_MAX]; /* for each of subtree.excludes: it has matched a name */
     /* subtree.top; for a directory, with its links resolved when local_tree_read began */
     char *real_top;
     const char *why; /* after ERR_IO: what is wrong with the local path subtree.path */

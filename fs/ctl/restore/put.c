@@ -46,7 +46,7 @@ struct put {
     struct buffer above_acl; /* the default ACL of plan.above */
     struct buffer chunk;
     uint64_t base_zxid; /* see put_compare */
-    uint64_t zxid;      /* zxid of the transaction, or 0 if none was applied */
+    uint64_t zxid; /* zxid of the transaction, or 0 if none was applied */
 };
 
 /* ---- comparing ---- */
@@ -559,16 +559,7 @@ enum err put_compare(struct put *put, uint64_t base_zxid)
 
 void put_warn(const struct put *put)
 {
-    const char *pattern = NULL;
-    const char *missed = put_modes_find_unexcluded(&put->local, &put->today, &pattern);
-
     put_modes_print(&put->modes);
-    if (missed != NULL) {
-        (void)fprintf(stderr,
-                      "quorumctl: deploy: warning: --exclude '%s' matches no name, but nearly "
-                      "matches %s, which is copied; is the pattern mistyped?\n",
-                      ctl_quote(pattern), ctl_quote(missed + 1));
-    }
 }
 
 const struct plan *put_plan(const struct put *put)

@@ -17,8 +17,7 @@
 #define EXECUTE        (S_IXUSR | S_IXGRP | S_IXOTH)
 #define READ           (S_IRUSR | S_IRGRP | S_IROTH)
 #define WARNINGS_SHOWN 10u /* of each kind */
-#define TYPO_LETTERS_MIN \
-    3u /* with fewer letters in both, two patterns differ by intent: *.c and *.h */
+#define TYPO_LETTERS_MIN 3u /* with fewer letters in both, two patterns differ by intent: *.c and *.h */
 
 /* ---- modes ---- */
 
@@ -344,35 +343,6 @@ bool put_modes_check_typos(const struct put_modes *modes, const struct subtree *
         }
     }
     return true;
-}
-
-static bool matches_a_node(const struct subtree *subtree, const char *pattern)
-{
-    const char *const patterns[] = {pattern, NULL};
-
-    for (size_t i = 0; i < subtree->count; i++) {
-        const struct subtree_node *node = &subtree->nodes[i];
-        if (subtree_patterns_cover(patterns, node->path, subtree_is_dir(node))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-const char *put_modes_find_unexcluded(const struct local_tree *local, const struct subtree *today,
-                                      const char **out_pattern)
-{
-    const char *const *excludes = local->subtree.excludes;
-    const char *missed = NULL;
-
-    for (size_t i = 0; missed == NULL && excludes != NULL && excludes[i] != NULL; i++) {
-        if (excludes[i][0] != '\0' && !local->has_excluded[i] &&
-            !matches_a_node(today, excludes[i])) {
-            *out_pattern = excludes[i];
-            missed = find_missed(&local->subtree, today, excludes[i]);
-        }
-    }
-    return missed;
 }
 
 /* ---- the output ---- */

@@ -6,7 +6,6 @@
 #pragma once
 
 #include "fs/ctl/core/permissions.h"
-#include "fs/ctl/restore/local_tree.h"
 
 enum put_warning {
     PUT_WIDENS,
@@ -55,11 +54,6 @@ const char *put_modes_find_unmatched(const struct subtree *wanted, const char *c
  * modes->local and not in `today`. Call this once the modes are chosen. Any other pattern may match nothing, because a
  * pipeline gives the same patterns for all its directories. */
 bool put_modes_check_typos(const struct put_modes *modes, const struct subtree *today);
-
-/* The same for a pattern of the excludes that matches no name on either side. Returns that file's path and sets
- * *out_pattern, or returns NULL. Such patterns are common, so this is only worth a warning. */
-const char *put_modes_find_unexcluded(const struct local_tree *local, const struct subtree *today,
-                                      const char **out_pattern);
 
 /* Prints the warnings on stderr. */
 void put_modes_print(const struct put_modes *modes);
