@@ -51,7 +51,7 @@ have_modes()
 @test "a mistyped --private publishes and prints no secret, but a pattern may match nothing" {
     mkdir "$T/new/ssl"
     echo top-secret >"$T/new/ssl/site.key"
-    for pattern in '*.kye' '*.ky' '*.keys' '*.kez' '*.KEY' .key key "'*.key'" tls/site.key 'sls/*' stie.key; do
+    for pattern in '*.kye' '*.KEY' "'*.key'" 'sls/*' stie.key; do
         fails 1 '*nearly matches ssl/site.key*correct or remove*' send --private "$pattern"
     done
     run -1 send --dry-run --diff --private '*.kye'
@@ -67,6 +67,12 @@ have_modes()
     send --private '*.key'
     fails 1 '*nearly matches*' q deploy --no-hosts --at "$open" --private '*.kye' /config/app
     have_modes ssl/site.key:600
+}
+
+@test "a --private that is meant for other directories may resemble a public file" {
+    mkdir "$T/new/sql"
+    files sql/schema:644 config.yml:644 example.env:644 ca.crl:644 app.pom:644
+    send --private 'ssl/*' --private secrets/config.yml --private .env --private '*.crt' --private '*.pem'
 }
 
 @test "a directory without files needs --allow-empty" {

@@ -17,7 +17,6 @@
 #define EXECUTE        (S_IXUSR | S_IXGRP | S_IXOTH)
 #define READ           (S_IRUSR | S_IRGRP | S_IROTH)
 #define WARNINGS_SHOWN 10u /* of each kind */
-#define TYPO_LETTERS_MIN 3u /* with fewer letters in both, two patterns differ by intent: *.c and *.h */
 
 /* ---- modes ---- */
 
@@ -230,41 +229,6 @@ const char *put_modes_find_unmatched(const struct subtree *wanted, const char *c
 
 /* ---- mistyped patterns ---- */
 
-/* True if the pattern matches the file once `count` bytes at `at` are replaced by `text`. */
-static bool matches_edited(const char *pattern, size_t at, size_t count, const char *text,
-                           const char *path)
-{
-    char edited[PATH_BYTES_MAX + sizeof "*."];
-    const char *const patterns[] = {edited, NULL};
-
-    (void)snprintf(edited, sizeof edited, "%.*s%s%s", (int)at, pattern, text, pattern + at + count);
-    return is_private(patterns, path, /* is_dir */ false);
-}
-
-/* Tries a missing, a wrong, a further and two swapped letters at each place. */
-static bool matches_but_for_a_letter(const char *pattern, const char *path)
-{
-    size_t letters = 0;
-    bool is_found = false;
-
-    for (const char *at = pattern; *at != '\0'; at++) {
-        letters += isalnum((unsigned char)*at) != 0;
-    }
-    for (size_t i = 0; !is_found && letters + 1 >= TYPO_LETTERS_MIN && pattern[i] != '\0'; i++) {
-        const char swapped[] = {pattern[i + 1], pattern[i], '\0'};
-        if (!isalnum((unsigned char)pattern[i])) {
-            continue;
-        }
-        is_found =
-            matches_edited(pattern, i, 0, "?", path) ||
-            matches_edited(pattern, i + 1, 0, "?", path) ||
-            (letters >= TYPO_LETTERS_MIN && matches_edited(pattern, i, 1, "?", path)) ||
-            (letters > TYPO_LETTERS_MIN && matches_edited(pattern, i, 1, "", path)) ||
-            (isalnum((unsigned char)swapped[0]) && matches_edited(pattern, i, 2, swapped, path));
-    }
-    return is_found;
-}
-
 /* Sets `out` to the text in lower case, and without quotes, which a variable of a pipeline passes on. */
 static void simplify(const char *text, char out[static PATH_BYTES_MAX + 1])
 {
@@ -278,24 +242,26 @@ static void simplify(const char *text, char out[static PATH_BYTES_MAX + 1])
     out[len] = '\0';
 }
 
+/* Only case, quotes and two swapped letters count. A pattern with another letter may be meant, as *.crt beside ca.crl. */
 static bool nearly_matches(const char *given_pattern, const char *given_path)
 {
     char pattern[PATH_BYTES_MAX + 1];
     char path[PATH_BYTES_MAX + 1];
+    const char *const patterns[] = {pattern, NULL};
 
     simplify(given_pattern, pattern);
     simplify(given_path, path);
-    const char *slash = strrchr(pattern, '/');
-    /* The directory is wrong, as in tls/site.key for ssl/site.key. */
-    if (slash != NULL && slash[1] != '\0' && strpbrk(slash, "*?[") == NULL &&
-        matches_edited(slash + 1, 0, 0, "", path)) {
-        return true;
+    bool is_found = is_private(patterns, path, /* is_dir */ false);
+    for (char *at = pattern; !is_found && *at != '\0'; at++) {
+        const char pair[] = {at[0], at[1]};
+        if (isalpha((unsigned char)pair[0]) && isalpha((unsigned char)pair[1])) {
+            at[0] = pair[1];
+            at[1] = pair[0];
+            is_found = is_private(patterns, path, /* is_dir */ false);
+            memcpy(at, pair, sizeof pair);
+        }
     }
-    /* The star of a suffix is missing, as in .key or key. */
-    if (slash == NULL && matches_edited(pattern, 0, 0, pattern[0] == '.' ? "*" : "*.", path)) {
-        return true;
-    }
-    return matches_edited(pattern, 0, 0, "", path) || matches_but_for_a_letter(pattern, path);
+    return is_found;
 }
 
 static bool is_public_file(const struct subtree *subtree, size_t index)
