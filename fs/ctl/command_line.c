@@ -122,14 +122,15 @@ static enum ctl_exit bad_option(const struct ctl *ctl, int option,
     return help_unknown_option(ctl, word, tables->longs);
 }
 
-/* True for -n and --dry-run, and for the other spellings that getopt_long accepts: --dry and --wait=5. */
+/* True for -n and --dry-run, and for the other spellings that getopt_long accepts: --dry and --wait=5. A sentence that
+ * begins with one is no option. */
 static bool is_option(const char *word, const struct getopt_tables *tables)
 {
     if (strncmp(word, "--", 2) != 0) {
         return word[0] == '-' && isalnum((unsigned char)word[1]) && word[2] == '\0' &&
                strchr(tables->letters, word[1]) != NULL;
     }
-    size_t len = strcspn(word + 2, "=");
+    size_t len = strchr(word, ' ') == NULL ? strcspn(word + 2, "=") : 0;
     for (const struct option *known = tables->longs; len != 0 && known->name != NULL; known++) {
         if (strncmp(known->name, word + 2, len) == 0) {
             return true;

@@ -75,6 +75,12 @@ have_modes()
     send --private 'ssl/*' --private secrets/config.yml --private .env --private '*.crt' --private '*.pem'
 }
 
+@test "a note may begin with the name of an option" {
+    files fresh:644
+    send -m '--wait=60 is now the default'
+    prints '*--wait=60 is now the default*' q log /config/app
+}
+
 @test "a directory without files needs --allow-empty" {
     rm "$T/new/conf"
     fails 1 '*remove all files*--allow-empty*' send
