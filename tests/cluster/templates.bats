@@ -263,6 +263,43 @@ run_harmful()
     installed runs good first-secret harmful first-secret good deadly good first-secret
 }
 
+@test "a rotation removes the old secret from the agent's state, so no rollback brings it back" {
+    own_values 'password = first-secret' 'legacy = 1'
+    version conf.qtmpl 'good {{ password }} {{ legacy }}'
+    send --no-hosts
+    first=$(newest)
+    settle web1 "values = $T/values"
+    version conf.qtmpl 'next {{ password }}'
+    send
+    own_values 'password = second-secret'
+    kill -HUP "$AGENT"
+    wait_for 20 prints 3 grep -c 'installed zxid' web1.log
+    fails 3 "*'legacy'*" q deploy -w 20 --at "$first" /config/app
+    prints 'next second-secret' cat web1/conf
+    run -1 grep -r first-secret web1.state
+}
+
+@test "a failed check of a rollback does not take a rotated secret back" {
+    run_harmful 'check = ! rm outage'
+    second=$(newest)
+    own_values 'password = second-secret'
+    version conf.qtmpl 'next {{ password }}'
+    send
+    touch outage
+    run q deploy -w 20 --at "$second" /config/app
+    prints '* second-secret' cat web1/conf
+}
+
+@test "an agent without a file of values removes those that it has saved" {
+    run_harmful
+    end_process "$AGENT"
+    version conf plain
+    send --no-hosts
+    settle web1
+    wait_for 20 prints plain cat web1/conf
+    [ ! -e web1.state/watch/values ]
+}
+
 @test "an outage during a rollback does not take a rotated secret back" {
     run_harmful 'health = test ! -e outage' 'retry = 1s'
     own_values 'password = second-secret'

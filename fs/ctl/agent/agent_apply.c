@@ -27,7 +27,7 @@ static bool may_try_earlier_values(const struct agent *agent)
            !agent->event.is_stopping;
 }
 
-/* An outage of a dependency must not take a rotated secret back, so a service's failure blames only unproven values. */
+/* An outage of a dependency must not take a rotated secret back, so a failed command blames only unproven values. */
 static bool suspects_values(const struct agent *agent)
 {
     return may_try_earlier_values(agent) && agent->event.has_unproven_values;
@@ -45,7 +45,7 @@ static struct agent_action refuse_for_check(struct agent *agent, int status)
 {
     const struct agent_version *version = &agent->round.version;
 
-    if (may_try_earlier_values(agent)) {
+    if (suspects_values(agent)) {
         return try_earlier_values(agent);
     }
     return refuse(agent, status, version->has_history || !version->is_directory);

@@ -75,12 +75,11 @@ static bool do_save_values(void *arg)
     const struct job *job = arg;
     const struct agent *agent = job->agent;
     struct install *install = &job->files->install;
-    struct host_values values = install->incoming.render.host_values;
+    bool is_healthy =
+        !verdict_is_unhealthy(agent->health.verdict) && agent->round.reload_status == 0;
 
-    if (verdict_is_unhealthy(agent->health.verdict) || agent->round.reload_status != 0) {
-        values.is_read = false;
-    }
-    return proven_values_save(install->workdir, agent->host.commits, job->state->content, &values);
+    return proven_values_save(install->workdir, agent->host.commits, job->state->content,
+                              &install->incoming.render.host_values, is_healthy);
 }
 
 static bool do_find_obstacle(void *arg)
@@ -179,6 +178,9 @@ bool host_files_open(struct host_files *files, struct context *context)
         context_log(context, "cannot read %s: %s; remove it to start from the files as they are",
                     install->failed, strerror(install->error));
         return false;
+    }
+    if (options->state != NULL && options->rules.values_file == NULL) {
+        proven_values_forget(workdir);
     }
     kept_open(&files->kept);
     return open_secrets(files);

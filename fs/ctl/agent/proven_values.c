@@ -67,19 +67,42 @@ static enum walk_step remove_unless_kept(void *arg, const char *path, const stru
     return WALK_ON;
 }
 
+static bool is_saved(const char *dir, uint64_t content, const struct host_values *values)
+{
+    struct host_values saved;
+
+    read_saved(dir, content, &saved);
+    bool is_equal = are_equal(&saved, values);
+    buffer_done(&saved.bytes);
+    return is_equal;
+}
+
 bool proven_values_save(struct workdir *workdir, struct agent_commits commits, uint64_t content,
-                        const struct host_values *values)
+                        const struct host_values *values, bool is_healthy)
 {
     struct pruning pruning;
 
     if (!workdir_path(workdir, VALUES_DIR, pruning.dir)) {
         return false;
     }
+    /* A rotation revokes the earlier secrets. */
+    if (content == commits.last && values->is_read && !is_saved(pruning.dir, content, values)) {
+        proven_values_forget(workdir);
+    }
     (void)files_format(pruning.kept[0], NAME_FORMAT, content);
     (void)files_format(pruning.kept[1], NAME_FORMAT,
                        content != commits.last ? commits.last : commits.previous);
     (void)files_walk(pruning.dir, "", remove_unless_kept, &pruning);
-    return !values->is_read || write_saved(pruning.dir, content, values);
+    return !values->is_read || !is_healthy || write_saved(pruning.dir, content, values);
+}
+
+void proven_values_forget(struct workdir *workdir)
+{
+    char dir[PATH_MAX];
+
+    if (workdir_path(workdir, VALUES_DIR, dir)) {
+        files_remove_all(dir);
+    }
 }
 
 void proven_values_load(struct proven_values *proven, struct workdir *workdir,

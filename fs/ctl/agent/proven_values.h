@@ -7,7 +7,7 @@
  *
  *     1. the file as it is now
  *     2. the values of the version that the host runs
- *     3. the values with which the host has last run the rollback's own version
+ *     3. the values with which the host has last run the rollback's own version, unless it has rotated them since
  */
 #pragma once
 
@@ -27,9 +27,12 @@ struct proven_values {
 };
 
 /* Saves the values of the version `content`, which is about to be committed, and removes those that no rollback needs any
- * more. Does nothing else if they were not read. Blocks. On failure, returns false and sets errno. */
+ * more. Does nothing else if they were not read, or are not healthy. Blocks. On failure, returns false and sets errno. */
 bool proven_values_save(struct workdir *workdir, struct agent_commits commits, uint64_t content,
-                        const struct host_values *values);
+                        const struct host_values *values, bool is_healthy);
+
+/* Removes all saved values. Blocks. */
+void proven_values_forget(struct workdir *workdir);
 
 /* Begins the tries of a rollback to `content`, for which the host's file has given `file`. Blocks. */
 void proven_values_load(struct proven_values *proven, struct workdir *workdir,
