@@ -338,6 +338,18 @@ resolves() { prints "192.0.2.$1" at 2 dig +short @127.0.0.1 ns.example.test; }
     at 2 systemctl is-failed lazy.service
 }
 
+@test "a unit with Type=notify that was stopped with status 143 stays stopped" {
+    unit polite.service '[Service]' 'Type=notify' 'NotifyAccess=all' 'ExecStart=sh /etc/polite/run'
+    echo 'trap "exit 143" TERM; systemd-notify --ready; sleep 1000 & wait' | save 1 /srv/polite/run
+    watch_unit polite 'restart = true' 'health_interval = 1h'
+    at 2 systemctl start polite
+    at 2 systemctl stop polite
+    append polite/run '# changed'
+    deploy polite
+    reports polite '.health == "stopped"'
+    at 2 systemctl is-failed polite
+}
+
 @test "a daemon of a start script outlives its agent, whose unit shows an outage and starts during it" {
     save 2 /opt/legacy/control <<'SCRIPT'
 #!/bin/sh

@@ -108,9 +108,10 @@ static enum ending ending_of(const char *output)
         return ENDING_EXIT;
     }
     /* STOPPING=1 ends the state "active" too, and systemd does not show who has begun the stop. A crash must not pass for
-     * one, so only a service that systemd had to kill counts as stopped. */
+     * one. But the status 143 answers a SIGTERM, and with 0 only ExecStop has failed. */
     bool may_announce = has(output, "Type", "notify") || has(output, "Type", "notify-reload");
-    bool has_failed = has_bad_result(output) && !has(output, "Result", "timeout");
+    bool has_failed = has_bad_result(output) && !has(output, "Result", "timeout") &&
+                      !has(output, "ExecMainStatus", "143") && !has(output, "ExecMainStatus", "0");
     return may_announce && has_failed ? ENDING_UNKNOWN : ENDING_STOP;
 }
 

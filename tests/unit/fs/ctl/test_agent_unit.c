@@ -27,6 +27,8 @@ TEST(the_order_of_two_times_tells_a_stop_from_an_exit)
         {STOPPED FAILED "exit-code\nExecMainStatus=1\nType=notify", UNIT_FAILED},
         {STOPPED FAILED "core-dump\nType=notify-reload", UNIT_FAILED},
         {STOPPED FAILED "timeout\nType=notify", UNIT_STOPPED},
+        {STOPPED FAILED "exit-code\nExecMainStatus=143\nType=notify", UNIT_STOPPED},
+        {STOPPED FAILED "exit-code\nExecMainStatus=0\nType=notify", UNIT_STOPPED},
         {STOPPED INACTIVE "Type=notify", UNIT_STOPPED},
         {STOPPED FAILED "watchdog", UNIT_FAILED},
         {"InactiveExitTimestampMonotonic=60\n" STOPPED FAILED "exit-code", UNIT_FAILED},
