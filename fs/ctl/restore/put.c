@@ -46,7 +46,7 @@ struct put {
     struct buffer above_acl; /* the default ACL of plan.above */
     struct buffer chunk;
     uint64_t base_zxid; /* see put_compare */
-    uint64_t zxid; /* zxid of the transaction, or 0 if none was applied */
+    uint64_t zxid;      /* zxid of the transaction, or 0 if none was applied */
 };
 
 /* ---- comparing ---- */
