@@ -177,11 +177,28 @@ static void get_stored(struct task *task)
     }
 }
 
+/* Recent kernels ask for the ACL of the mount's root in each path, so the usual answer needs no task. Returns true if it
+ * has replied. */
+static bool denies_root_acl(fuse_req_t req, fuse_ino_t nodeid, const char *name)
+{
+    struct mount *mount = task_mount(req);
+    const struct inode *root = nodeid == FUSE_ROOT_ID ? inode_find(mount, mount->root_ino) : NULL;
+    if (root == NULL || !root->promised || root->attr.has_xattrs ||
+        strcmp(name, ACL_OF_USERS) != 0) {
+        return false;
+    }
+    (void)fuse_reply_err(req, ENODATA);
+    return true;
+}
+
 void ops_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size)
 {
+    name_cache_note_request(task_mount(req), fuse_req_ctx(req)->pid);
+    if (denies_root_acl(req, nodeid, name)) {
+        return;
+    }
     enum err err = strlen(name) <= XATTR_NAME_BYTES_MAX ? check_name(name) : ERR_UNSUPPORTED;
     bool is_virtual = virtual_is_name(name);
-    name_cache_note_request(task_mount(req), fuse_req_ctx(req)->pid);
     if (err != ERR_OK || (is_virtual && !virtual_is_known(name))) {
         (void)fuse_reply_err(req, err != ERR_OK ? err_errno(err) : ENODATA);
         return;
