@@ -445,6 +445,10 @@ PYTHON
     scenario bind_after_reload "${HOLDERS[b]}" "${MOUNT_PIDS[b]}"
 }
 
+@test "bind works in a working directory that another host has renamed, or given a new mode" {
+    scenario bind_in_changed_dir
+}
+
 @test "a change through a descriptor reaches its file, also right after a stat of the replaced name" {
     python <<'PYTHON'
 def stat_and_change(fd):

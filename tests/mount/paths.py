@@ -243,6 +243,24 @@ def bind_after_reload():
     socket.socket(socket.AF_UNIX).bind('sock')
 
 
+def bind_in_changed_dir():
+    def bind_some(prefix):
+        for number in range(3):
+            socket.socket(socket.AF_UNIX).bind(f'{prefix}{number}')
+
+    for name, change in ('moves', lambda path: os.rename(path, f'{A}/moved')), ('opens', lambda path: os.chmod(path, 0o707)):
+        os.mkdir(f'{A}/{name}')
+        os.chmod(f'{A}/{name}', 0o777)
+        sync(B)
+        for _ in range(3):
+            os.chdir(f'{B}/{name}')
+        change(f'{A}/{name}')
+        sync(B)
+        join(fork(as_user, bind_some, 'child'))
+        bind_some('parent')
+        assert len(os.listdir('.')) == 6
+
+
 def require_version(path):
     os.setxattr(path, 'user.znode.if-version', os.getxattr(path, 'user.znode.version'))
 

@@ -131,8 +131,9 @@ static void make_checked(struct task *task)
 static void make_node(struct make_task *make)
 {
     struct task *task = &make->at.task;
-    const struct walk_change change = {.ends = {make->at.parent}, .then = make_checked};
-    if (S_ISSOCK(make->mode) && make->at.parent->gone) { /* The kernel would not retry bind(2). */
+    const struct walk_change change = {
+        .ends = {make->at.parent}, .is_bind = S_ISSOCK(make->mode), .then = make_checked};
+    if (change.is_bind && make->at.parent->gone) {
         task_fail(task, ERR_NO_NODE);
     } else if (
         task->mount

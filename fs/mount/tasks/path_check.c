@@ -8,6 +8,7 @@
 #include "fs/mount/tasks/path_check.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/version.h"
 #include "fs/mount/base/process_call.h"
@@ -327,6 +328,15 @@ static void barrier_passed(struct task *task)
     settle(task);
 }
 
+/* Excuses the changes that the mount knew at the last lookup. They have overtaken steps of earlier calls, such as those to
+ * the working directory, and only in a very close race one of this call. */
+static void date_to_last_lookup(struct walk *walk)
+{
+    for (size_t i = 0; i < walk->count; i++) {
+        walk->steps[i].mark = MAX(walk->steps[i].mark, walk->mark);
+    }
+}
+
 /* Takes the walk for a change. Returns true if its path must be confirmed. Without a leader the change fails anyway. */
 static bool begin(struct task *task, const struct walk_change *change)
 {
@@ -334,6 +344,9 @@ static bool begin(struct task *task, const struct walk_change *change)
     struct walk *walk = task->walk;
     if (walk == NULL) {
         return false;
+    }
+    if (change->is_bind) {
+        date_to_last_lookup(walk);
     }
     walk->change = *change;
     walk->change.is_checked = retry_is_last(task) || mount_is_without_leader(task->mount);

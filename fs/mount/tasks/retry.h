@@ -21,6 +21,7 @@
 struct walk_change {
     const struct inode *ends[2]; /* the nodes whose paths count; the second may be NULL */
     const char *names[2]; /* the names in them that the change removes or replaces, or NULL */
+    bool is_bind;         /* The kernel does not retry bind(2). */
     void (*then)(struct task *task);
     void (*answered)(struct task *task, enum err err, const Wire__Answer *answer);
     void (*settled)(struct task *task);
