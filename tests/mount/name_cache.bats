@@ -17,6 +17,11 @@ setup()
     QUORUMFS_NAME_CACHE=eager mount_tree b
 }
 
+needs_deadline_scheduling()
+{
+    chrt --deadline --sched-runtime 10000000 --sched-period 4000000000 0 true || skip "SCHED_DEADLINE is not allowed here"
+}
+
 PRELUDE='
 def is_lent(path, mount=B):
     before = figure(mount, "requests")
@@ -123,11 +128,13 @@ PYTHON
 
 # bats test_tags=large
 @test "a thread that borrows a name and then gets no CPU time pauses no reader, and hides no change" {
+    needs_deadline_scheduling
     run_script starved.py changes
 }
 
 # bats test_tags=large
 @test "that holds for changes that the mount misses in a reconnect" {
+    needs_deadline_scheduling
     umount "$B"
     ln -s "$T/1/sock" "$T/valve.to"
     in_background python3 -S "$BATS_TEST_DIRNAME/valve.py"
