@@ -46,13 +46,20 @@ static struct modules {
     struct ops ops;
 } modules;
 
+/* Only an injection makes the kernel fetch a new mode without a program's lookup. So without injection, a late loan could
+ * bring back the old mode, and its recall must wait for the borrower. */
+static bool is_name_pending(const struct mount *mount, uint64_t dir, const char *name)
+{
+    return mount->injection == NULL || inject_is_pending(mount, dir, name);
+}
+
 enum err modules_new(struct mount *mount)
 {
-    modules = (struct modules){
-        .publishes = {.refused = lease_refused, .published = inject_published},
-        .tasks = {.is_dead = lease_is_dead, .free_walk = retry_free_walk},
-        .name_cache = {.recalled = inject_progress, .is_pending = inject_is_pending},
-        .view_nodes.generation = (uint32_t)clock_realtime_ns()};
+    modules =
+        (struct modules){.publishes = {.refused = lease_refused, .published = inject_published},
+                         .tasks = {.is_dead = lease_is_dead, .free_walk = retry_free_walk},
+                         .name_cache = {.recalled = inject_progress, .is_pending = is_name_pending},
+                         .view_nodes.generation = (uint32_t)clock_realtime_ns()};
     mount->order = &modules.order;
     mount->name_cache = &modules.name_cache;
     mount->names = &modules.names;

@@ -144,6 +144,14 @@ PYTHON
 }
 
 # bats test_tags=large
+@test "without injected events, a loan that starts late does not bring back the old mode of a directory" {
+    needs_deadline_scheduling
+    umount "$B"
+    QUORUMFS_NAME_CACHE=eager mount_with b -o inotify=off "unix:$T/1/sock"
+    run_script late_borrower.py "${MOUNT_PIDS[b]}"
+}
+
+# bats test_tags=large
 @test "the mounts below cached names stay through changes of their directories and a reload" {
     run_script covered.py "$B" "${MOUNT_PIDS[b]}"
 }

@@ -182,7 +182,8 @@ static bool is_late(const struct mount *mount, const struct loan *loan)
            loan->ticket != 0 && loan->ticket <= inval_names_done(mount->inval);
 }
 
-/* True if an injection will move or remove the loan's dentry, even if a later one brings it back. */
+/* True if an injection will move or remove the loan's dentry, even if a later one brings it back. Also true
+ * without injection. */
 static bool awaits_injection(const struct mount *mount, const struct loan *loan)
 {
     return mount->name_cache->is_pending(mount, loan->lent.dir, loan->key.name);

@@ -176,7 +176,7 @@ struct name_cache {
     size_t borrower_count;
     struct timer timer;
     /* Set by modules.c. The first is called when recalls have ended without an invalidation. The second is
-     * inject_is_pending. */
+     * inject_is_pending, but always true if the mount injects no events. */
     void (*recalled)(struct mount *mount);
     bool (*is_pending)(const struct mount *mount, uint64_t dir, const char *name);
 };
