@@ -225,6 +225,24 @@ rejects()
     diff -r new "$etc"
 }
 
+@test "a host rolls a change back although the disk has filled up meanwhile" {
+    needs_root
+    mkdir "$T/disk"
+    cat >"$T/small" <<'SCRIPT'
+mount -t tmpfs -o size=1m tmpfs disk && mkdir disk/etc || exit
+sed -i -E "s,^(install|state) = $PWD,&/disk," watch.conf && exec quorumctl "$@"
+SCRIPT
+    PROGRAM='unshare --mount sh small' settle 'check = true' 'exec = cat disk/etc/conf >>loaded; grep -q v1 disk/etc/conf || cat /dev/zero >disk/log'
+    etc=/proc/$WATCH/root$T/disk/etc
+    before=$(stat -c '%a %u %g' "$etc/conf")
+    q set /config/app/conf v2
+    reports '.state == "refused"'
+    prints v1 cat "$etc/conf"
+    prints "$before" stat -c '%a %u %g' "$etc/conf"
+    prints '*v2*v1' cat loaded
+    prints conf ls -A "$etc"
+}
+
 @test "two failed probes make a host unhealthy, and only a change of health costs a log entry" {
     settle 'health = echo >>probes; ! rm once && test ! -e sick'
     before=$(q --json set /config/app/conf v2 >/dev/null && q rollout wait /config/app >/dev/null && q sync)

@@ -473,7 +473,8 @@ static bool prepare_rollback(struct work *work, const struct manifest_entry *ent
                            (struct replacement){.path = entry->path,
                                                 .old_type = now.type,
                                                 .new_type = entry->before.type,
-                                                .source = work->source},
+                                                .source = work->source,
+                                                .may_move = true},
                            /* is_saved */ true);
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See replace.h. All new files are written and synced before the first name changes. So a full disk changes nothing, and
- * the directory is a mix of two states only during the renames.
+ * See replace.h. All new files are written and synced before the first name changes. So a full disk changes nothing
+ * (except with `may_move`), and the directory is a mix of two states only during the renames.
  *
  * A new file waits below its deepest existing ancestor, which is on the right filesystem. It waits in a private directory,
  * because its future directory may be all that protects it.
@@ -43,11 +43,8 @@ static int open_parent(const struct run *run, const struct replacement *entry)
     return files_open_dir(run->root, entry->path, files_parent_len(entry->path));
 }
 
-static bool prepare(const struct run *run, struct replacement *entry)
+static bool stage(const struct run *run, struct replacement *entry)
 {
-    if (!is_prepared(entry)) {
-        return true;
-    }
     entry->staging_len = files_parent_len(entry->path);
     int dir = files_open_deepest(run->root, entry->path, &entry->staging_len);
     if (dir >= 0 && mkdirat(dir, run->staging, S_IRWXU) != 0 && errno != EEXIST) {
@@ -57,6 +54,29 @@ static bool prepare(const struct run *run, struct replacement *entry)
     return dir >= 0 &&
            disk_close(dir, files_clone(entry->source, entry->labels, entry->path, dir, run->name,
                                        /* syncs */ true));
+}
+
+static bool prepare(const struct run *run, struct replacement *entry)
+{
+    if (!is_prepared(entry) || stage(run, entry)) {
+        return true;
+    }
+    entry->moves = entry->may_move && (errno == ENOSPC || errno == EDQUOT);
+    return entry->moves;
+}
+
+/* A rename needs no free space, but works only within a filesystem. */
+static bool move_source(const struct replacement *entry, int dir)
+{
+    const char *name = files_name(entry->path);
+    int from = files_open_dir(entry->source, entry->path, files_parent_len(entry->path));
+    bool is_done = from >= 0 && utimensat(from, name, NULL, AT_SYMLINK_NOFOLLOW) == 0 &&
+                   renameat(from, name, dir, name) == 0;
+
+    if (!is_done && errno == EXDEV) {
+        errno = ENOSPC;
+    }
+    return disk_close(from, is_done);
 }
 
 static bool remove_old(const struct run *run, struct replacement *entry)
@@ -89,6 +109,9 @@ static bool put_new(const struct run *run, struct replacement *entry)
     if (!is_prepared(entry)) {
         return disk_close(dir, files_clone(entry->source, entry->labels, entry->path, dir, name,
                                            /* syncs */ true));
+    }
+    if (entry->moves) {
+        return disk_close(dir, move_source(entry, dir));
     }
     int from = enter(files_open_dir(run->root, entry->path, entry->staging_len), run->staging);
     return disk_close(dir,

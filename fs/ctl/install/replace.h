@@ -13,10 +13,12 @@ struct replacement {
     const char *path;
     uint64_t old_type; /* as in struct fingerprint; 0: missing */
     uint64_t new_type;
-    int source; /* the root below which the new file has the same path */
-    int labels; /* as for files_clone */
-    size_t
-        staging_len; /* for replace_all: the length of the ancestor in which the new file waits */
+    int source;    /* the root below which the new file has the same path */
+    int labels;    /* as for files_clone */
+    bool may_move; /* on a full disk, the source itself may take the place */
+    /* For replace_all: */
+    bool moves;
+    size_t staging_len; /* the length of the ancestor in which the new file waits */
 };
 
 /* Carries out the list, which has each directory before its content. A directory that is not empty is not removed.
