@@ -282,6 +282,22 @@ lose()
     q rollout wait -w 20 /config/app
 }
 
+@test "the healthy hosts of one path prove nothing about another, whose hosts were all unhealthy" {
+    mkdir "$T"/new/{lb,web}
+    echo v1 | tee "$T"/new/{lb,web}/conf
+    deploy v1 --no-hosts
+    host web1 /config/app/web
+    host web2 /config/app/lb --retry 1 --health-interval 200ms --health '[ ! -e "$H.sick" ]'
+    q rollout wait -w 20 -n 2 /config/app
+    touch "$T/web2.sick"
+    wait_for 20 gives 'any(.paths[]; .unhealthy == 1)' q --json rollout status /config/app
+    echo v2 >"$T/new/web/conf"
+    fails 5 '*this version is kept*' deploy v1
+    echo v3 | tee "$T"/new/{lb,web}/conf
+    fails 3 '*No host is healthy on the new version of /config/app/lb.*Rolled back*' deploy v1
+    prints v2 q get /config/app/web/conf
+}
+
 @test "the key of a pipeline sees who has refused, and a key that cannot deploy does not" {
     fleet 1
     q key add ci --path /config/app --output "$T/ci.key"

@@ -228,7 +228,8 @@ static void print_failure(const struct deploy *deploy)
     } else if (verdict->outcome == STAGE_FAILS) {
         print_failures(deploy);
     } else if (verdict->failed_path != NULL) {
-        say(deploy, "No %s runs the new version of %s.", who, ESCAPED(verdict->failed_path->path));
+        say(deploy, "No %s %s the new version of %s.", who,
+            verdict->has_fault ? "is healthy on" : "runs", ESCAPED(verdict->failed_path->path));
     } else {
         say(deploy, "No %s %s healthy on the new version.", who,
             deploy->machine.is_baking ? "has stayed" : "is");

@@ -43,6 +43,11 @@ static bool is_fault(enum standing standing)
     return standing == STANDING_REFUSED || standing == STANDING_UNHEALTHY;
 }
 
+static bool has_faults(const struct tally *tally)
+{
+    return tally->counts[STANDING_REFUSED] + tally->counts[STANDING_UNHEALTHY] != 0;
+}
+
 static void tally_host(struct tally *tally, const struct fleet_host *host)
 {
     enum standing standing = host->standing;
@@ -191,7 +196,8 @@ static bool is_tried_nearby(const struct fleet *fleet, const Wire__Rollout *row)
     return false;
 }
 
-/* Requires a host for each changed path, and a healthy one if the path has any. */
+/* Requires a host for each changed path. That host must be healthy if another could be, or if a service of the path fails:
+ * the health of other paths says nothing about this part of the change. */
 static void check_paths(const struct fleet *fleet, bool is_canary_stage,
                         struct fleet_verdict *verdict)
 {
@@ -211,6 +217,11 @@ static void check_paths(const struct fleet *fleet, bool is_canary_stage,
             verdict->failed_path = group.row;
             verdict->may_grow = comes_later;
             return;
+        } else if (verdict->outcome == STAGE_PASSES && has_faults(&tally)) {
+            verdict->outcome = STAGE_UNPROVEN;
+            verdict->failed_path = group.row;
+            verdict->has_fault = true;
+            return;
         }
     }
 }
@@ -221,7 +232,7 @@ static void check_proof(const struct fleet *fleet, const struct tally *all, bool
 {
     bool is_watched =
         all->reached + all->counts[STANDING_OUTSIDE] + all->counts[STANDING_ABSENT] != 0;
-    bool has_fault = all->counts[STANDING_REFUSED] + all->counts[STANDING_UNHEALTHY] != 0;
+    bool has_fault = has_faults(all);
     bool has_no_failure = !is_canary_stage && verdict->score.failed == 0;
     /* An excused host has taken the place of one that the change might heal. */
     bool has_hope =
