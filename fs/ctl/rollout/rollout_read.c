@@ -62,8 +62,11 @@ static bool explain_no_leader(struct ctl *ctl, const char *argument, enum err er
     for (size_t i = 0; has_none && i < health->n_members; i++) {
         reachable += !health->members[i]->unreachable;
     }
-    if (has_none) {
-        client_status(ctl->client, &client);
+    client_status(ctl->client, &client);
+    if (has_none && health->n_members == 0) { /* A key for one directory sees no members. */
+        (void)ctl_fail_because(ctl, argument, err, "%s has no leader; nothing was changed",
+                               client.server);
+    } else if (has_none) {
         (void)ctl_fail_because(
             ctl, argument, err,
             "%s has no leader, and reaches %zu of %zu replicas; nothing was changed", client.server,
