@@ -242,7 +242,8 @@ static void simplify(const char *text, char out[static PATH_BYTES_MAX + 1])
     out[len] = '\0';
 }
 
-/* Only case, quotes and two swapped letters count. A pattern with another letter may be meant, as *.crt beside ca.crl. */
+/* Only case, quotes, two swapped letters and missing leading directories count. A pattern with another letter may be
+ * meant, as *.crt beside ca.crl. */
 static bool nearly_matches(const char *given_pattern, const char *given_path)
 {
     char pattern[PATH_BYTES_MAX + 1];
@@ -251,7 +252,10 @@ static bool nearly_matches(const char *given_pattern, const char *given_path)
 
     simplify(given_pattern, pattern);
     simplify(given_path, path);
-    bool is_found = is_private(patterns, path, /* is_dir */ false);
+    bool is_found = false;
+    for (const char *rest = path; !is_found && rest != NULL; rest = strchr(rest + 1, '/')) {
+        is_found = is_private(patterns, rest, /* is_dir */ false);
+    }
     for (char *at = pattern; !is_found && *at != '\0'; at++) {
         const char pair[] = {at[0], at[1]};
         if (isalpha((unsigned char)pair[0]) && isalpha((unsigned char)pair[1])) {
