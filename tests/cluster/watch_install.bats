@@ -225,6 +225,23 @@ rejects()
     diff -r new "$etc"
 }
 
+@test "a host counts as waiting while a full disk holds up the rotation of a secret" {
+    needs_root
+    mkdir "$T/etc"
+    echo 'mount -t tmpfs -o size=256k tmpfs etc && exec quorumctl "$@"' >"$T/small"
+    echo 'password = old' >"$T/values"
+    q create /config/app/login.qtmpl '{{ password }}'
+    PROGRAM='unshare --mount sh small' settle "values = $T/values"
+    etc=/proc/$WATCH/root$T/etc
+    echo 'password = new' >values
+    run -1 cp /dev/zero "$etc/filler"
+    kill -HUP "$WATCH"
+    reports '.state == "waiting" and (.reason | test("No space"))'
+    rm "$etc/filler"
+    reports '.state == "applied"'
+    prints new cat "$etc/login"
+}
+
 @test "a host rolls a change back although the disk has filled up meanwhile" {
     needs_root
     mkdir "$T/disk"

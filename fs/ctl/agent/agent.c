@@ -45,6 +45,7 @@ static void force_round(struct agent *agent)
     agent->host.running_content = 0;
     agent->host.refused_id = 0;
     agent->host.seen_id = UINT64_MAX;
+    agent->owes_result = agent->owes_result || agent->again_ms == 0;
     agent->again = AGENT_AGAIN_NEVER;
     agent->again_ms = NEVER_MS;
     schedule_change(&agent->schedule, agent->schedule.changed_zxid, agent->event.now_ms);
@@ -132,6 +133,7 @@ static struct agent_action after_releasing(struct agent *agent)
         schedule_complete(&agent->schedule, random_splay_ms(agent));
         plan_boot_try(agent);
         agent->canceled_checks = 0;
+        agent->owes_result = false;
         is_complete = true;
         break;
     }
@@ -250,13 +252,14 @@ void agent_on_new_history(struct agent *agent, uint64_t zxid)
     last->zxid = MAX(zxid, last->zxid);
 }
 
-/* The report names a version that the host runs, and no refusal. */
+/* The report names a version that the host runs, and no refusal. After SIGHUP that version may be the newest, with which the
+ * host would count as done. */
 struct agent_report agent_waiting_report(const struct agent *agent)
 {
     const struct agent_report *last = &agent->report;
+    uint64_t zxid = last->is_refused ? MIN(last->zxid, last->running_zxid) : last->zxid;
 
-    return (struct agent_report){.zxid = last->is_refused ? MIN(last->zxid, last->running_zxid)
-                                                          : last->zxid,
+    return (struct agent_report){.zxid = agent->owes_result ? 0 : zxid,
                                  .running_zxid = last->running_zxid,
                                  .is_unproven = last->is_unproven};
 }

@@ -244,6 +244,7 @@ struct agent {
     struct agent_report report;
     enum agent_again again;
     uint64_t again_ms; /* when the same version is applied again, after SIGHUP or at a boot */
+    bool owes_result;  /* no round has been completed since a SIGHUP */
     uint64_t probe_ms; /* when the next routine probe is due */
     unsigned boot_tries;
     unsigned canceled_checks; /* in a row */
