@@ -304,6 +304,7 @@ resolves() { prints "192.0.2.$1" at 2 dig +short @127.0.0.1 ns.example.test; }
     at 2 systemctl start noisy
     before=$(started)
     at 2 systemctl restart quorumfs-watch@noisy
+    q rollout wait -w 90 -n 1 /config/noisy
     echo 'echo first-line' | save 1 /srv/noisy/start.qtmpl
     at 1 rm /srv/noisy/start
     deploy noisy
