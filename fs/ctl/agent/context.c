@@ -40,8 +40,13 @@ void context_log(const struct context *context, const char *format, ...)
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
+    char *rest = text;
     (void)fprintf(stderr, "quorumctl: watch %s: %s\n", ctl_quote(context_path(context)),
-                  ctl_quote(text));
+                  ctl_quote(strsep(&rest, "\n")));
+    /* Further lines are a service's output. The indent keeps them from passing for the agent's own. */
+    while (rest != NULL && *rest != '\0') {
+        (void)fprintf(stderr, "    %s\n", ctl_quote(strsep(&rest, "\n")));
+    }
 }
 
 enum agent_result context_fail(struct context *context, enum agent_result result,
