@@ -110,6 +110,16 @@ lose()
     ends_with 4 v3 '*web3 has gone offline*Rolled back*'
 }
 
+@test "the reload of an agent during a bake fails no deploy" {
+    fleet 2
+    start_deploy v2 --canary web1 --bake 3 -w 20
+    DEPLOY=$!
+    wait_for 20 status_has baking
+    kill -HUP "${WATCHES[web1]}" "${WATCHES[web2]}"
+    ends_with 0 v2 '*'
+    prints $'*v2\nv2' cat "$T/web1"
+}
+
 @test "a canary that dies late in its bake has not passed it, and the log shows what has begun" {
     fleet 2
     start_deploy v2 --canary web1 --bake 5

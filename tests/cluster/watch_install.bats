@@ -225,6 +225,29 @@ rejects()
     diff -r new "$etc"
 }
 
+@test "rollout wait gives the result of a secret's rotation" {
+    echo 'password = old' >"$T/values"
+    q create /config/app/login.qtmpl '{{ password }}'
+    settle "values = $T/values" 'check = while [ -e held ]; do sleep 0.05; done; ! grep bad "$QUORUMFS_DIR/login"'
+    for result in bad:3 new:0; do
+        echo "password = ${result%:*}" >values
+        touch held
+        kill -HUP "$WATCH"
+        reports '.state == "waiting"'
+        rm held
+        run "-${result#*:}" q rollout wait -w 20 /config/app
+    done
+    in_place new login
+}
+
+@test "the log indents the further lines of a service's output" {
+    settle 'health = ! cat trouble 2>/dev/null'
+    printf 'one\ntwo\033\n' >next
+    mv next trouble
+    reports '.health == "unhealthy"'
+    prints $'*the service is unhealthy: one\n    two\\x1b*' cat web1.log
+}
+
 @test "a host counts as waiting while a full disk holds up the rotation of a secret" {
     needs_root
     mkdir "$T/etc"

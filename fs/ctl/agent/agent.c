@@ -45,7 +45,6 @@ static void force_round(struct agent *agent)
     agent->host.running_content = 0;
     agent->host.refused_id = 0;
     agent->host.seen_id = UINT64_MAX;
-    agent->owes_result = agent->owes_result || agent->again_ms == 0;
     agent->again = AGENT_AGAIN_NEVER;
     agent->again_ms = NEVER_MS;
     schedule_change(&agent->schedule, agent->schedule.changed_zxid, agent->event.now_ms);
@@ -133,7 +132,7 @@ static struct agent_action after_releasing(struct agent *agent)
         schedule_complete(&agent->schedule, random_splay_ms(agent));
         plan_boot_try(agent);
         agent->canceled_checks = 0;
-        agent->owes_result = false;
+        agent->owes_result = agent->again_ms == 0;
         is_complete = true;
         break;
     }
@@ -232,6 +231,7 @@ void agent_on_change(struct agent *agent, uint64_t zxid, uint64_t now_ms)
 void agent_on_hangup(struct agent *agent)
 {
     agent->again_ms = 0;
+    agent->owes_result = true;
 }
 
 void agent_on_own_report(struct agent *agent, uint64_t newest_zxid, uint64_t running_zxid)
@@ -262,4 +262,9 @@ struct agent_report agent_waiting_report(const struct agent *agent)
     return (struct agent_report){.zxid = agent->owes_result ? 0 : zxid,
                                  .running_zxid = last->running_zxid,
                                  .is_unproven = last->is_unproven};
+}
+
+struct agent_report agent_result_report(const struct agent *agent)
+{
+    return agent->again_ms == 0 ? agent_waiting_report(agent) : agent->report;
 }

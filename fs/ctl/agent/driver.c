@@ -61,8 +61,13 @@ static void on_gap(void *arg, uint64_t from, uint64_t to)
 
 static void on_hangup(uv_signal_t *handle, int number)
 {
+    struct driver *driver = handle->data;
     (void)number;
-    agent_on_hangup(handle->data);
+
+    agent_on_hangup(&driver->agent);
+    if (driver->status.has_reported) {
+        status_send(&driver->status, &driver->agent);
+    }
 }
 
 static void on_long_command(void *arg)
@@ -503,7 +508,7 @@ static void init(struct driver *driver, struct watching *watching,
     CHECK(setenv("QUORUMFS_HOST", options->host, /* overwrite */ 1) == 0);
     state_unset_variables();
     (void)uv_signal_init(&ctl->loop, &driver->hangup);
-    driver->hangup.data = &driver->agent;
+    driver->hangup.data = driver;
     if (config.installs || config.has_unit || config.has_health_check || config.is_daemon) {
         (void)uv_signal_start(&driver->hangup, on_hangup, SIGHUP);
     }

@@ -132,8 +132,8 @@ bool status_set_trouble(struct status *status, const struct agent *agent,
 
 void status_send(struct status *status, const struct agent *agent)
 {
-    compose(status, agent->report);
-    if (agent->report.is_refused) {
+    compose(status, agent_result_report(agent));
+    if (status->sent.refused) {
         set_output(&status->sent, status->refusal.output, status->refusal.output_len);
     }
     status_send_again(status);
