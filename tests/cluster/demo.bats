@@ -152,6 +152,9 @@ examples_hold()
     examples_hold docs/using/tour.md 6
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "make down stops a demo that was started with RUN" {
     mkdir -p "$T/clone/build"
     cp -r "$BATS_TEST_DIRNAME"/../../{Makefile,packaging} "$T/clone"

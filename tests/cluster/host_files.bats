@@ -154,6 +154,9 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     done
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a check sees a new place in the root directory" {
     needs_root
     place=/quorumfs-test-$$
@@ -261,7 +264,6 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     prints good cat etc/own
 }
 
-# bats test_tags=large
 @test "a check that fails or is killed leaves no directory on the host" {
     needs_root
     for path in /config/app{,/conf}; do
@@ -278,7 +280,6 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     [ ! -e etc ]
 }
 
-# bats test_tags=large
 @test "an agent that may neither mount nor change others' files keeps permissions and default ACLs" {
     needs_root
     own conf -m 440 -o 12 -g 34
@@ -298,7 +299,6 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 
 # The archive has the `etc` and `state` of an agent of 0.4.0 that installed at /tmp/etc. Its second version took `key` over
 # from the host, and it was killed during the reload of its third.
-# bats test_tags=large
 @test "a state directory of 0.4.0 with an open transaction rolls back, and knows the host's original" {
     needs_root
     tar -C "$T" -xf "$BATS_TEST_DIRNAME/compat/agent-0.4.0.tar.xz"
@@ -316,7 +316,6 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     has '600 0:0' key
 }
 
-# bats test_tags=large
 @test "a file that replaces a symlink of the host is no wider than the link's target" {
     needs_root
     own ../secret -m 600 -o 12 -g 34
@@ -351,7 +350,6 @@ SCRIPT
     PATH=$T/bin:$PATH
 }
 
-# bats test_tags=large
 @test "a unit that is reloaded without a check gets one warning, also in the dry run" {
     mock_unit
     settle 'service = app'
@@ -368,7 +366,6 @@ SCRIPT
     [[ $output != *'without a check'* ]]
 }
 
-# bats test_tags=large
 @test "a unit that has just crashed is restarted, and one that has recovered is reloaded" {
     mock_unit
     settle 'service = app' 'health = echo >>probes'
@@ -384,7 +381,6 @@ SCRIPT
     prints 'reload next' tail -n 1 calls
 }
 
-# bats test_tags=large
 @test "the rollback of a deploy replaces a local edit with which the service does not start" {
     echo good >"$T/new/conf"
     upload

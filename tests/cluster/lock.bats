@@ -171,6 +171,9 @@ lock() { ctl_any lock "$@"; }
 
 # ---- signals ----
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "lock: signals reach the program, which decides" {
     under lock /l -- bash -c 'trap "echo usr1 >>\"\$0\"" USR1; trap "exit 9" TERM
         echo ready >"$0"; sleep 1000 & while :; do wait; done' "$T/said"

@@ -90,6 +90,9 @@ PYTHON
     [ ! -s "$T/web.log" ]
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a directory that cannot be copied still runs the command, with a path that cannot exist" {
     needs_root
     show='echo "${QUORUMFS_DIR-none}" >>"$T/$QUORUMFS_HOST.runs"'
@@ -151,9 +154,6 @@ PYTHON
     seq 20000 | cmp - "$T/web.out"
     grep "^error in $TMPDIR/" "$T/web.log"
 }
-
-# `make test` runs only the main cases above.
-# bats file_tags=large
 
 @test "an undone change needs no reload, and is checked again if it is written again" {
     keep_history

@@ -13,6 +13,8 @@ traced()
         "-e trace=/^(f(data)?sync|p?write(64)?|openat|rmdir|(rename|mkdir|link|unlink)(at2?)?)$"
 }
 
+# bats file_tags=large
+
 @test "the log, the identity, a checkpoint and a received snapshot are synced before anything relies on them" {
     # shellcheck disable=SC2034 # start_replica reads it
     PREFIX=traced

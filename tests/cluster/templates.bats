@@ -155,6 +155,9 @@ version()
     run -1 grep -r -e -secret web1.log 1
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "the values of a private .qvalues are masked, also without a file of values" {
     settle web1 'check = cat "$QUORUMFS_DIR/conf"; ! grep -q bad "$QUORUMFS_DIR/conf"'
     version conf.qtmpl 'bad {{ token }}' .qvalues 'token = shown'

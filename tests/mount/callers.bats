@@ -29,6 +29,8 @@ start()
 # write_ctl MOUNT LINE CALLER...: writes the line to the mount's ctl.
 write_ctl() { "${@:3}" bash -c 'echo "$1" >"$0/.quorumfs/ctl"' "$1" "$2"; }
 
+# bats file_tags=large
+
 @test "every way into a random tree answers as ext4 does" {
     echo "seed $SEED"
     start
@@ -41,9 +43,6 @@ write_ctl() { "${@:3}" bash -c 'echo "$1" >"$0/.quorumfs/ctl"' "$1" "$2"; }
     wait_for 10 grep -x 'mirror current' "$T/mirror/.quorumfs/status"
     cd "$T" && python3 -S callers.py "$SEED"
 }
-
-# `make test` runs only the main cases above.
-# bats file_tags=large
 
 @test "root needs capabilities to end the read-only mode, to set a quota and to read all events" {
     start

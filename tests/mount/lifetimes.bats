@@ -314,6 +314,9 @@ PYTHON
     wait_for 20 test -e "$T/got"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "the contents of an ephemeral directory have no owner and are removed with it in one entry, children first" {
     folder p parent
     in_background bash -c 'exec cat "$B/.quorumfs/events" >"$T/events"'

@@ -170,6 +170,9 @@ PYTHON
     flock -w 8 "$B/file" true
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a killed program with many locks waits for a leader only once, and its writes precede the unlocks" {
     OPTIONS="-o timeo=2,session_timeout=60" mount_tree c 1
     mkdir "$A/many"
