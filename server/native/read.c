@@ -555,6 +555,13 @@ bool answer_is_cached(struct replica *replica, const Wire__Request *request)
     return tree_is_cached(replica->tree, &at, &rest);
 }
 
+bool answer_node_is_cached(struct replica *replica, const Wire__Request *request)
+{
+    const struct tree_address at = address_of(request);
+
+    return tree_is_cached(replica->tree, &at, &(struct tree_extra_rows){.bytes = 0});
+}
+
 bool answer_is_large(struct replica *replica, const Wire__Request *request)
 {
     bool is_data = request->body_case == WIRE__REQUEST__BODY_DATA;

@@ -28,6 +28,9 @@ void answer_read(struct replica *replica, struct client *client, const Wire__Req
 /* True if the read would not block on the disk (nodes/cached.h). */
 bool answer_is_cached(struct replica *replica, const Wire__Request *request);
 
+/* The same, only for the rows that answer_is_large reads. */
+bool answer_node_is_cached(struct replica *replica, const Wire__Request *request);
+
 /* True if the answer will probably be longer than SEND_PIECE_BYTES. */
 bool answer_is_large(struct replica *replica, const Wire__Request *request);
 

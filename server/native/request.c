@@ -43,16 +43,18 @@ static enum wait_obstacle find_obstacle(struct replica *replica, struct client *
     if (!env->client_has_room(env->context, client->conn, /* for_large */ false)) {
         return WAIT_NO_ROOM;
     }
-    if (wait->fetch_deadline_ms == 0) {
-        wait->fetch_deadline_ms = replica->now_ms + COLD_WAIT_MS_MAX;
-    }
-    bool is_late = replica->now_ms >= wait->fetch_deadline_ms;
+    bool is_late = wait->fetch_deadline_ms != 0 && replica->now_ms >= wait->fetch_deadline_ms;
     const Wire__Request *request = wait->message->request;
-    if (!is_late && !answer_is_cached(replica, request)) {
-        return WAIT_ON_DISK;
-    }
-    if (!waits_admit_large(replica, client, over) && answer_is_large(replica, request)) {
+    /* Looking for the data costs as much as reading it, and thousands of reads may only have to queue. */
+    if (!waits_admit_large(replica, client, over) &&
+        (is_late || answer_node_is_cached(replica, request)) && answer_is_large(replica, request)) {
         return WAIT_NO_MEMORY;
+    }
+    if (!is_late && !answer_is_cached(replica, request)) {
+        if (wait->fetch_deadline_ms == 0) {
+            wait->fetch_deadline_ms = replica->now_ms + COLD_WAIT_MS_MAX;
+        }
+        return WAIT_ON_DISK;
     }
     return !request->for_mirror || answer_is_due(replica, client, request) ? WAIT_READY
                                                                            : WAIT_NO_ROOM;

@@ -6,6 +6,8 @@
  *   1. Messages arrive in the order in which they were sent. Only a Pong for a client that takes pieces overtakes
  *      others, so that a download does not delay the client's lease.
  *   2. Answers alone never cause a backlog, because reads wait for client_conn_has_room. So pings are still read.
+ *   3. A large answer counts against its iteration even if its connection is closing, because it has been read and
+ *      copied. Such a connection can have thousands of queued reads.
  */
 #include <string.h>
 
@@ -40,13 +42,16 @@ static void send_in_order(struct client_conn *conn, const struct outgoing *messa
 {
     struct outbox *outbox = &conn->outbox;
 
+    conn->conns->iteration_large_bytes += message->body_len;
+    if (!is_open(conn)) {
+        return;
+    }
     if (outbox_is_empty(outbox) && message->len <= SEND_PIECE_BYTES &&
         stream_unsent_bytes(conn->stream) + message->len <= STREAM_BYTES) {
         send_at_once(conn, message->bytes, message->len);
     } else if (stream_send_begin(conn->stream) != NULL) {
         conn->has_used_outbox = true;
         conn->conns->queued_bytes += message->len - message->body_len;
-        conn->conns->iteration_large_bytes += message->body_len;
         stream_send_end(conn->stream, outbox->own_bytes > SEND_QUEUE_BYTES_MAX
                                           ? ERR_LIMIT
                                           : outbox_add(outbox, message));
@@ -95,10 +100,7 @@ static void overtake(struct client_conn *conn, Wire__Pong pong)
 
 void client_conn_send(struct client_conn *conn, const Wire__ToClient *message)
 {
-    if (!is_open(conn)) {
-        return;
-    }
-    if (message->body_case == WIRE__TO_CLIENT__BODY_PONG && conn->takes_pieces &&
+    if (message->body_case == WIRE__TO_CLIENT__BODY_PONG && is_open(conn) && conn->takes_pieces &&
         !outbox_is_empty(&conn->outbox)) {
         overtake(conn, *message->pong);
     } else if (pack(conn, message)) {
@@ -115,7 +117,7 @@ void client_conn_send_bytes(struct client_conn *conn, const void *bytes, size_t 
         packet.body_at = ZK_HEAD_BYTES;
         packet.body_len = len - ZK_HEAD_BYTES;
     }
-    if (is_open(conn) && len != 0) {
+    if (len != 0) {
         send_in_order(conn, &packet);
     }
 }
@@ -126,7 +128,7 @@ bool client_conn_has_room(const struct client_conn *conn, bool for_large)
     bool is_crowded = conns->outboxes.own_bytes > SEND_QUEUES_BYTES_MAX / 2;
 
     if (!is_open(conn)) {
-        return true; /* The answer is dropped. */
+        return !for_large || !client_conns_are_busy(conns); /* The answer is dropped. */
     }
     if (for_large &&
         (conns->outboxes.body_bytes > LARGE_ANSWERS_BYTES_MAX || client_conns_are_busy(conns))) {

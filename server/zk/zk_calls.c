@@ -170,10 +170,16 @@ static bool is_cached_within_limit(struct replica *replica, int32_t type, const 
 static bool can_read_now(struct replica *replica, struct client *client, int32_t type,
                          const uint8_t *body, size_t len)
 {
-    return zk_can_send(replica, client, /* for_large */ false) &&
-           is_cached_within_limit(replica, type, body, len) &&
-           (zk_can_send(replica, client, /* for_large */ true) ||
-            !zk_is_large_read(replica, type, body, len));
+    if (!zk_can_send(replica, client, /* for_large */ false)) {
+        return false;
+    }
+    /* Looking for the data costs as much as reading it, so a read that may have to wait looks only for its node. */
+    if (!zk_can_send(replica, client, /* for_large */ true) &&
+        ((type == ZK_GET_DATA && !is_cached_within_limit(replica, ZK_EXISTS, body, len)) ||
+         zk_is_large_read(replica, type, body, len))) {
+        return false;
+    }
+    return is_cached_within_limit(replica, type, body, len);
 }
 
 /* Adds the client to the list of stalled clients, or removes it. Each iteration tries to resume the clients on that list. */

@@ -86,6 +86,35 @@ transaction()
     turns_stay_short load_prepared large 24
 }
 
+large_node() { ctl 1 create /node && head -c 1M /dev/zero | ctl 1 set /node -; }
+flood_reads() { "$QUORUMFS_TESTS/cluster/flood" "unix:$T/1/sock" read /node 0 "$@"; }
+
+@test "turns stay short while clients queue thousands of large reads" {
+    large_node
+    turns_stay_short flood_reads 10 1
+}
+
+@test "turns stay short while 200 ZooKeeper clients queue large reads" {
+    large_node
+    turns_stay_short load_prepared readers 200
+}
+
+reader_session() { ctl 1 --json session ls | jq -e '.[] | select(.program != "quorumctl").id'; }
+
+kill_reader()
+{
+    flood_reads 1 3 &
+    wait_for 10 reader_session
+    sleep 0.3 # duration: the reads pile up
+    ctl 1 session kill "$(reader_session)"
+    wait $!
+}
+
+@test "turns stay short when a session with thousands of queued large reads is killed" {
+    large_node
+    turns_stay_short kill_reader
+}
+
 @test "turns stay short while a hundred clients send 20,000 pings at once" {
     turns_stay_short load_prepared pings 100
 }

@@ -147,6 +147,16 @@ def deaf_watchers(address, count):
     del Session.opened[-count:]  # The replica has closed most of them.
 
 
+def readers(address, count):
+    """`count` clients read the large node /node, all at once."""
+    sessions = [Session(address) for _ in range(count)]
+    ready()
+    for session in sessions:
+        session.send('getData', encode(jute.REQUESTS['getData'], ('/node', False)))
+    for session in sessions:
+        session.receive()
+
+
 def pings(address, count):
     """`count` clients send two hundred pings each, all at once."""
     sessions = [Session(address) for _ in range(count)]
