@@ -174,7 +174,7 @@ static const struct row rows[] = {
     {&wire__report_op__descriptor, 1, 7, FEATURE_HISTORY, NEEDED},
     {&wire__report_op__descriptor, 8, 10, FEATURE_ROLLOUTS, HINT},
     {&wire__report_op__descriptor, 11, 12, FEATURE_HEALTH, HINT},
-    {&wire__report_op__descriptor, 13, 15, FEATURE_LIVE_STAGES, HINT},
+    {&wire__report_op__descriptor, 13, 16, FEATURE_LIVE_STAGES, HINT},
     {&wire__service_health__descriptor, 0, 2, FEATURE_HEALTH, NEEDED},
     {&wire__rollout_op__descriptor, 1, 2, FEATURE_HISTORY, NEEDED},
     {&wire__rollout_op__descriptor, 3, 6, FEATURE_DEPLOYS, NEEDED},

@@ -240,6 +240,18 @@ rejects()
     in_place new login
 }
 
+@test "an agent that stops in the round after a SIGHUP is not lost, and one that goes on keeps its last result" {
+    settle 'check = while [ -e held ]; do sleep 0.05; done'
+    before=$(q --json rollout status --long /config/app | jq .hosts[0].zxid)
+    touch held
+    kill -HUP "$WATCH"
+    reports ".state == \"waiting\" and .zxid == $before"
+    kill "$WATCH"
+    rm held
+    wait "$WATCH"
+    reports '.state == "away"'
+}
+
 @test "the log indents the further lines of a service's output" {
     settle 'health = ! cat trouble 2>/dev/null'
     printf 'one\ntwo\033\n' >next

@@ -132,7 +132,6 @@ static struct agent_action after_releasing(struct agent *agent)
         schedule_complete(&agent->schedule, random_splay_ms(agent));
         plan_boot_try(agent);
         agent->canceled_checks = 0;
-        agent->owes_result = agent->again_ms == 0;
         is_complete = true;
         break;
     }
@@ -231,7 +230,7 @@ void agent_on_change(struct agent *agent, uint64_t zxid, uint64_t now_ms)
 void agent_on_hangup(struct agent *agent)
 {
     agent->again_ms = 0;
-    agent->owes_result = true;
+    agent->report.is_outdated = true;
 }
 
 void agent_on_own_report(struct agent *agent, uint64_t newest_zxid, uint64_t running_zxid)
@@ -252,19 +251,14 @@ void agent_on_new_history(struct agent *agent, uint64_t zxid)
     last->zxid = MAX(zxid, last->zxid);
 }
 
-/* The report names a version that the host runs, and no refusal. After SIGHUP that version may be the newest, with which the
- * host would count as done. */
+/* The report names a version that the host runs, and no refusal. */
 struct agent_report agent_waiting_report(const struct agent *agent)
 {
     const struct agent_report *last = &agent->report;
     uint64_t zxid = last->is_refused ? MIN(last->zxid, last->running_zxid) : last->zxid;
 
-    return (struct agent_report){.zxid = agent->owes_result ? 0 : zxid,
+    return (struct agent_report){.zxid = zxid,
                                  .running_zxid = last->running_zxid,
-                                 .is_unproven = last->is_unproven};
-}
-
-struct agent_report agent_result_report(const struct agent *agent)
-{
-    return agent->again_ms == 0 ? agent_waiting_report(agent) : agent->report;
+                                 .is_unproven = last->is_unproven,
+                                 .is_outdated = last->is_outdated};
 }

@@ -154,6 +154,7 @@ struct agent_report {
     bool is_refused;
     int exit_status;
     bool is_unproven; /* the host keeps this version, but has never been healthy with it */
+    bool is_outdated; /* a SIGHUP asks for a round that has no result yet */
 };
 
 /* How a round ends. */
@@ -244,7 +245,6 @@ struct agent {
     struct agent_report report;
     enum agent_again again;
     uint64_t again_ms; /* when the same version is applied again, after SIGHUP or at a boot */
-    bool owes_result;  /* the round that a SIGHUP asks for is not complete */
     uint64_t probe_ms; /* when the next routine probe is due */
     unsigned boot_tries;
     unsigned canceled_checks; /* in a row */
@@ -272,6 +272,3 @@ void agent_on_new_history(struct agent *agent, uint64_t zxid);
 
 /* Returns the report of a host that has no result for the new version yet. */
 struct agent_report agent_waiting_report(const struct agent *agent);
-
-/* Returns the report of the last round. A SIGHUP makes that result outdated, so the host then waits again. */
-struct agent_report agent_result_report(const struct agent *agent);

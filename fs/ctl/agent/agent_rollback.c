@@ -19,6 +19,7 @@ struct agent_action step_report(struct agent *agent)
         return step_release(agent);
     }
     agent->report.zxid = agent->round.version.zxid;
+    agent->report.is_outdated = agent->again_ms == 0;
     agent->host.seen_id = agent->round.version.id;
     return step_enter(agent, AGENT_REPORTING, AGENT_DO_REPORT);
 }

@@ -65,9 +65,7 @@ static void on_hangup(uv_signal_t *handle, int number)
     (void)number;
 
     agent_on_hangup(&driver->agent);
-    if (driver->status.has_reported) {
-        status_send(&driver->status, &driver->agent);
-    }
+    status_send_outdated(&driver->status);
 }
 
 static void on_long_command(void *arg)

@@ -87,7 +87,7 @@ static void send_if_due(struct reporter *reporter)
         .running_zxid = running_zxid, .exit_status = report->exit_status, .pinned = report->pinned,
         .shallow = report->shallow, .rolls_back = report->rolls_back, .health = report->health,
         .edited = report->edited, .checks_health = report->checks_health,
-        .crashed = report->crashed, .unproven = report->unproven,
+        .crashed = report->crashed, .unproven = report->unproven, .outdated = report->outdated,
         .output = wire_bytes(report->output, report->output_len));
     reporter->is_due = false;
     reporter->is_sending =
@@ -127,6 +127,15 @@ void reporter_send(struct reporter *reporter, const struct report *report)
     reporter->report = *report;
     reporter->is_due = true;
     send_if_due(reporter);
+}
+
+void reporter_send_outdated(struct reporter *reporter)
+{
+    if (reporter->client != NULL) {
+        reporter->report.outdated = true;
+        reporter->is_due = true;
+        send_if_due(reporter);
+    }
 }
 
 static void on_closed(void *arg)

@@ -19,6 +19,7 @@ struct report {
     bool checks_health;
     bool crashed;
     bool unproven;
+    bool outdated;
     Wire__ServiceHealth health;
     int exit_status;
     size_t output_len;
@@ -42,6 +43,9 @@ struct reporter {
 /* Replaces the host's report, without waiting for the ensemble. The reporter resends the report after a failure, in
  * each new session and once a day. At the first of a series of failures, the reporter writes one line to stderr. */
 void reporter_send(struct reporter *reporter, const struct report *report);
+
+/* Sends the newest report again, if there is one, with `outdated` set. */
+void reporter_send_outdated(struct reporter *reporter);
 
 /* Waits a moment for a report that is in flight. */
 void reporter_flush(struct reporter *reporter);

@@ -80,6 +80,7 @@ static void compose(struct status *status, struct agent_report result)
                                    .running_zxid = result.running_zxid,
                                    .refused = result.is_refused,
                                    .exit_status = result.exit_status,
+                                   .outdated = result.is_outdated,
                                    .pinned = has_details && status->is_pinned,
                                    .shallow = has_details && !context->ctl->given['r'],
                                    .rolls_back = has_details && context->is_rollback_service};
@@ -132,8 +133,8 @@ bool status_set_trouble(struct status *status, const struct agent *agent,
 
 void status_send(struct status *status, const struct agent *agent)
 {
-    compose(status, agent_result_report(agent));
-    if (status->sent.refused) {
+    compose(status, agent->report);
+    if (agent->report.is_refused) {
         set_output(&status->sent, status->refusal.output, status->refusal.output_len);
     }
     status_send_again(status);
@@ -151,6 +152,12 @@ void status_send_waiting(struct status *status, const struct agent *agent, const
     status->sent.output_len = strlen(text);
     context_log(status->context, "%s", text);
     status_send_again(status);
+}
+
+void status_send_outdated(struct status *status)
+{
+    status->sent.outdated = true;
+    reporter_send_outdated(&status->reporter);
 }
 
 void status_send_again(struct status *status)

@@ -33,5 +33,8 @@ void status_send(struct status *status, const struct agent *agent);
 void status_send_waiting(struct status *status, const struct agent *agent, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
+/* Says that the last result is outdated. May be called during any action. */
+void status_send_outdated(struct status *status);
+
 /* Repeats the last report, with the present trouble. */
 void status_send_again(struct status *status);

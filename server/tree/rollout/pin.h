@@ -117,7 +117,8 @@ struct report {
     Wire__ServiceHealth health;
     bool edited;
     bool left_in_order;
-    /* The remaining fields are 0 below FEATURE_LIVE_STAGES. They are those of a HostReport. */
+    /* The remaining fields are 0 below FEATURE_LIVE_STAGES. They are those of a ReportOp or a HostReport. */
+    bool outdated;
     bool checks_health;
     bool crashed;
     bool unproven;

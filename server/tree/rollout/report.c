@@ -62,6 +62,7 @@ static const struct row_field extra_fields[] = {
 #define FLAG_EDITED        0x08u
 #define FLAG_LEFT_IN_ORDER 0x10u
 #define FLAG_EXTRA         0x20u /* the row was written at FEATURE_LIVE_STAGES */
+#define FLAG_OUTDATED      0x40u
 
 /* The content of the 'Y' 's' row: the number of reports, and the position of the sweep that removes old reports. */
 struct sweep {
@@ -142,7 +143,7 @@ static uint8_t flags_encode(const struct report *report)
         uint8_t)((report->rolls_back ? FLAG_ROLLS_BACK : 0) |
                  (report->health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY ? FLAG_UNHEALTHY : 0) |
                  (report->health == WIRE__SERVICE_HEALTH__SERVICE_STOPPED ? FLAG_STOPPED : 0) |
-                 (report->edited ? FLAG_EDITED : 0) |
+                 (report->edited ? FLAG_EDITED : 0) | (report->outdated ? FLAG_OUTDATED : 0) |
                  (report->left_in_order ? FLAG_LEFT_IN_ORDER : 0));
 }
 
@@ -150,6 +151,7 @@ static void flags_decode(uint8_t flags, struct report *out)
 {
     out->rolls_back = (flags & FLAG_ROLLS_BACK) != 0;
     out->edited = (flags & FLAG_EDITED) != 0;
+    out->outdated = (flags & FLAG_OUTDATED) != 0;
     out->left_in_order = (flags & FLAG_LEFT_IN_ORDER) != 0;
     if ((flags & FLAG_UNHEALTHY) != 0) {
         out->health = WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY;
@@ -596,6 +598,7 @@ enum err tree_report(struct apply *apply, const void *message)
         .checks_health = op->checks_health,
         .crashed = op->crashed,
         .unproven = op->unproven,
+        .outdated = op->outdated,
         .joined_zxid = apply->zxid,
     };
     enum err err = watched_path_find(apply, op->at, ACCESS_READ, &report.at);

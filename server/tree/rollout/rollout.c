@@ -427,7 +427,8 @@ static struct standing standing_of(struct page *page, const struct group *group,
     bool is_away = report_is_away(page->tree, report);
     /* The new history has woken the host, and the host counts as waiting until it has reported there. */
     bool is_moving = group->has_moved && page->tree->feature_level >= FEATURE_KNOWN_HOSTS;
-    bool has_tried = report->zxid >= group->rollout.zxid && !is_moving;
+    bool has_tried =
+        report->zxid >= group->rollout.zxid && !is_moving && (is_away || !report->outdated);
     struct standing standing = {.state = WIRE__HOST_STATE__HOST_WAITING, .is_away = is_away};
 
     if (is_pinned(page, group, report)) {
