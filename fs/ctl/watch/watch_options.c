@@ -240,7 +240,7 @@ static const char *find_conflict(const struct ctl *ctl, const struct watch_optio
     }
     if (given[WATCH_VALUES] && is_inside_place(options, options->rules.values_file)) {
         return "the file of --values is inside --install, where a deploy could replace it; move it "
-               "to a directory such as /etc/quorumfs";
+               "out of that directory";
     }
     if (given[WATCH_INSTALL] && template_result_len(options->path) != 0) {
         return "a template is rendered only in a directory; give that as the path, and install it";
