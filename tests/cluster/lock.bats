@@ -312,6 +312,18 @@ check_next()
     ends_with 137 "$launcher"
 }
 
+@test "lock: a program that exits after a signal to end leaves no worker beside the next holder" {
+    for signal in TERM HUP; do
+        rm -f "$T/family"
+        under lock /l -- bash -c 'trap "" TERM HUP; sleep 1000 & trap "exit 9" TERM HUP; echo $! >"$0"; wait' "$T/family"
+        launcher=$!
+        wait_for 5 test -s "$T/family"
+        kill -s "$signal" "$launcher"
+        check_next "$T/family"
+        ends_with 9 "$launcher"
+    done
+}
+
 @test "lock: a waiter whose launcher or keeper is killed leaves the queue" {
     hold "$T/in" lock /l --
     holder=$!

@@ -73,7 +73,7 @@ static void on_child(struct keeper *keeper)
         keeper->ctl->interrupted = true;
     }
     if (family->ended && !keeper->is_killing &&
-        (WIFSIGNALED(family->status) || keeper->is_terminating)) {
+        (WIFSIGNALED(family->status) || keeper->is_terminating || keeper->was_asked_to_end)) {
         /* The program was killed or asked to end, so kill its remaining descendants too. Their work might be half done,
          * or might depend on the lock. */
         kill_all(keeper);
@@ -82,13 +82,16 @@ static void on_child(struct keeper *keeper)
 
 /* ---- signals ---- */
 
+static bool asks_to_end(int number)
+{
+    return number == SIGINT || number == SIGTERM || number == SIGHUP || number == SIGQUIT;
+}
+
 static void on_signal_before_program(struct keeper *keeper, int number)
 {
-    bool ends_wait = number == SIGINT || number == SIGTERM || number == SIGHUP || number == SIGQUIT;
-
     if (number == SIGTSTP && is_job(&keeper->launcher)) {
         (void)kill(keeper->launcher.pid, SIGSTOP);
-    } else if (ends_wait && keeper->stop_signal == 0) {
+    } else if (asks_to_end(number) && keeper->stop_signal == 0) {
         keeper->stop_signal = number;
         keeper->ctl->interrupted = true;
     }
@@ -116,11 +119,13 @@ static void on_signal(uv_signal_t *handle, int number)
     if (keeper->is_cleaning_up) {
         return;
     }
-    if (number == SIGCHLD) {
+    keeper->was_asked_to_end = keeper->was_asked_to_end || asks_to_end(number);
+    /* systemd signals the program too, so its end can be noticed before our own signal. */
+    if (number == SIGCHLD || keeper->family.ended) {
         on_child(keeper);
-    } else if (keeper->running && !keeper->family.ended) {
+    } else if (keeper->running) {
         forward_signal(keeper, number);
-    } else if (!keeper->running) {
+    } else {
         on_signal_before_program(keeper, number);
     }
 }

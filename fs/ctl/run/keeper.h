@@ -44,6 +44,7 @@ struct keeper {
     /* set by keeper_begin_cleanup; signals no longer set ctl->interrupted */
     bool is_cleaning_up;
     bool is_terminating;      /* the program was asked to end, because the lease has ended */
+    bool was_asked_to_end;    /* by a signal to quorumctl */
     bool is_killing;          /* the program and all its descendants are being killed */
     uint64_t losses_at_start; /* value of `losses` when the program started */
     struct lease_guard lease_guard;
