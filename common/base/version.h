@@ -82,6 +82,7 @@ void version_print(const char *program);
 #define FEATURE_LOCK_DIRS      17u /* only the job that made a directory may remove it */
 #define FEATURE_ROLLBACKS      18u /* a pin marks a rollback */
 #define FEATURE_DEPLOY_WRITERS 18u /* every key sees which changes a deploy has made */
+#define FEATURE_OUTDATED       18u /* an agent reports that it applies its version again */
 /* An offline host can be forgotten, a restarted agent always replaces its old report, and agents follow a new history. */
 #define FEATURE_KNOWN_HOSTS 18u
 #define FEATURE_LEVEL_MAX   FEATURE_ROLLBACKS

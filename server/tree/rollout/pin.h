@@ -117,13 +117,13 @@ struct report {
     Wire__ServiceHealth health;
     bool edited;
     bool left_in_order;
-    /* The remaining fields are 0 below FEATURE_LIVE_STAGES. They are those of a ReportOp or a HostReport. */
-    bool outdated;
+    /* The remaining fields are 0 below FEATURE_LIVE_STAGES. They are those of a HostReport. */
     bool checks_health;
     bool crashed;
     bool unproven;
     uint64_t joined_zxid;
     uint64_t vacant_zxid;
+    bool outdated; /* that of the ReportOp; false below FEATURE_OUTDATED */
 };
 
 /* Some reports, ascending by session. Must start zeroed; the owner frees `rows`. */

@@ -11,6 +11,8 @@
 /* Above every field number and enum value of wire.proto. */
 #define NUMBER_MAX 100u
 
+#define LEVEL_RELEASED 17u /* the level of the last release */
+
 /* How many fields and enum values each level has added, counted at every place where they can occur. */
 struct census {
     unsigned added[FEATURE_LEVEL_MAX + 1];
@@ -46,7 +48,7 @@ static void count_message(struct census *census, const ProtobufCMessageDescripto
         count(census, level, type->name, number, field != NULL);
         /* The contents of a new field must not change the counts of the released levels. */
         struct census ignored = {0};
-        struct census *inner = level > FEATURE_SUBTREES ? &ignored : census;
+        struct census *inner = level > LEVEL_RELEASED ? &ignored : census;
         if (field != NULL && field->type == PROTOBUF_C_TYPE_MESSAGE) {
             count_message(inner, field->descriptor);
         } else if (field != NULL && field->type == PROTOBUF_C_TYPE_ENUM) {
@@ -57,7 +59,8 @@ static void count_message(struct census *census, const ProtobufCMessageDescripto
 
 TEST(every_operation_read_field_and_enum_value_has_a_level_and_released_levels_stay)
 {
-    static const unsigned released[] = {0, 597, 0, 163, 139, 21, 56, 76, 91, 16, 0, 20, 140};
+    static const unsigned released[LEVEL_RELEASED + 1] = {0,  886, 0,  221, 201, 29, 70, 112, 125,
+                                                          24, 0,   30, 191, 101, 10, 40, 73,  26};
     struct census census = {0};
 
     count_message(&census, &wire__request__descriptor);
