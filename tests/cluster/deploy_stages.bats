@@ -114,10 +114,10 @@ lose()
     fleet 2
     start_deploy v2 --canary web1 --bake 3 -w 20
     DEPLOY=$!
-    wait_for 20 status_has baking
+    wait_for 20 grep bakes "$T/v2.log"
     kill -HUP "${WATCHES[web1]}" "${WATCHES[web2]}"
     ends_with 0 v2 '*'
-    prints $'*v2\nv2' cat "$T/web1"
+    wait_for 20 prints $'*v2\nv2' cat "$T/web1"
 }
 
 @test "a canary that dies late in its bake has not passed it, and the log shows what has begun" {

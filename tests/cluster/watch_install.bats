@@ -252,6 +252,17 @@ rejects()
     reports '.state == "away"'
 }
 
+@test "a watch without -r is not stuck in the round after a SIGHUP" {
+    cd "$T"
+    in_background quorumctl --server "unix:$T/1/sock" watch /config/app --health true --exec 'while [ -e held ]; do sleep 0.05; done'
+    reports '.state == "applied"'
+    touch held
+    kill -HUP $!
+    reports '.state == "waiting" and .stuck == null'
+    rm held
+    reports '.state == "applied"'
+}
+
 @test "the log indents the further lines of a service's output" {
     settle 'health = ! cat trouble 2>/dev/null'
     printf 'one\ntwo\033\n' >next

@@ -84,8 +84,10 @@ static struct agent_action adopt(struct agent *agent, bool is_unproven)
     const struct agent_version *version = &agent->round.version;
 
     agent->notes |= AGENT_NOTE_ADOPTED;
-    agent->report = (struct agent_report){
-        .zxid = agent->report.zxid, .running_zxid = version->zxid, .is_unproven = is_unproven};
+    agent->report = (struct agent_report){.zxid = agent->report.zxid,
+                                          .running_zxid = version->zxid,
+                                          .is_unproven = is_unproven,
+                                          .is_outdated = agent->report.is_outdated};
     agent->host.running_content = version->content;
     agent->host.installed_content = version->content;
     agent->host.refused_id = 0;

@@ -157,7 +157,9 @@ void status_send_waiting(struct status *status, const struct agent *agent, const
 void status_send_outdated(struct status *status)
 {
     status->sent.outdated = true;
-    reporter_send_outdated(&status->reporter);
+    if (status->has_reported) {
+        reporter_send_outdated(&status->reporter);
+    }
 }
 
 void status_send_again(struct status *status)

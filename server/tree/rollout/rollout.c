@@ -439,7 +439,7 @@ static struct standing standing_of(struct page *page, const struct group *group,
         standing.stuck = WIRE__STUCK__STUCK_LOST;
     } else if (is_away || has_tried) {
         standing.state = is_away ? WIRE__HOST_STATE__HOST_AWAY : WIRE__HOST_STATE__HOST_APPLIED;
-    } else if (report->shallow &&
+    } else if (report->shallow && !report->outdated &&
                report->zxid >= MAX(group->watched.near_zxid, group->watched.pin_zxid)) {
         standing.stuck = WIRE__STUCK__STUCK_SHALLOW;
     }
