@@ -72,6 +72,6 @@ start_by_cron()
 }
 
 @test "quorumctl runs the job under a lock" {
-    follow 'Without stop_jobs' 1
+    recipe 'Without stop_jobs' 1 | sed "s|host1,host2,host3|$(servers)|" | sh -e
     has "$T/runs" run
 }
