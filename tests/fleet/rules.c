@@ -107,8 +107,10 @@ static void check_rollbacks(void)
             ensemble_files(ensemble_pinned_zxid(host))->versions[host->path];
         if (host->is_up && !host->loaded->is_kept) {
             trace("%s still runs v%td", host->name, host->loaded - world.versions);
+            /* A later change can overtake the rollback. A host that refuses it has only its previous files. */
+            bool refuses_later = wanted > host->loaded && host->agent.report.is_refused;
             expect(
-                wanted->is_kept && host_effect(host, wanted) != EFFECT_NONE,
+                wanted->is_kept && (host_effect(host, wanted) != EFFECT_NONE || refuses_later),
                 "3: no online host runs a change that was rolled back, or whose deploy has died");
         }
     }
