@@ -99,7 +99,7 @@ flood_reads() { "$QUORUMFS_TESTS/cluster/flood" "unix:$T/1/sock" read /node 0 "$
     turns_stay_short load_prepared readers 200
 }
 
-reader_session() { ctl 1 --json session ls | jq -e '.[] | select(.program != "quorumctl").id'; }
+reader_session() { ctl 1 --json session ls | jq '.[] | select(.program != "quorumctl").id' | grep .; }
 
 kill_reader()
 {
