@@ -103,7 +103,7 @@ rocksdb_of()
     local program
     mkdir "$T/bin" "$T/modules"
     for program in cat cmp dirname env find gcc grep make mkdir nproc pkg-config protoc protoc-gen-c sed sort uname; do
-        ln -s "$(command -v "$program")" "$T/bin"
+        ln -s "$(command -pv "$program")" "$T/bin" # a wrapper such as ccache would not find its program
     done
     pkg-config --variable pc_path pkg-config | tr : '\n' | while read -r folder; do
         [ ! -d "$folder" ] || find "$folder" -name '*.pc' -exec ln -sf -t "$T/modules" {} +
