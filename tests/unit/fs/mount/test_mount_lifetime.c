@@ -304,8 +304,6 @@ TEST_F(an_fd_node_that_is_closed_without_a_lease_is_removed_when_the_lease_retur
     lifetime_closed(mount, maker);
     expect_events("");
     env.status.lease_valid = true;
-    while (mount->lifetimes->held != NULL) {
-        (void)uv_run(&env.loop, UV_RUN_ONCE);
-    }
+    RUN_UNTIL(mount->lifetimes->held == NULL);
     expect_removal();
 }
