@@ -43,7 +43,8 @@ begin()
 # mount_again ARGUMENT...: replaces the mount $B.
 mount_again()
 {
-    umount "$B"
+    sync "$B"
+    unmount_after_replays "$B"
     wait "${HOLDERS[b]}"
     mount_with b "$@"
 }

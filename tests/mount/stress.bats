@@ -71,5 +71,7 @@ stress()
         stress || { cat "$T"/stress-[ab] && return 1; }
     done
     wait_all "${exercisers[@]}"
-    umount "$A" "$B" # fails with EBUSY if a process is left
+    sync "$A" "$B"
+    unmount_after_replays "$A" # fails with EBUSY if a process is left
+    unmount_after_replays "$B"
 }
