@@ -260,6 +260,7 @@ TEST_F(the_writes_of_a_job_are_published_before_its_dead_lock_is_released)
 
 TEST_F(a_new_flock_of_the_same_process_replaces_its_dead_one)
 {
+    env.tid = getppid(); /* qemu-user shows a process the start of the asking thread as its own. */
     struct handle *reopened = file_open(O_RDWR, getpid());
     locks_take_flock();
     interrupt_lease();
