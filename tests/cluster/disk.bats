@@ -335,9 +335,10 @@ has_writable() { [ "$(writable_mib "$1")" -ge "$2" ]; }
     : >"$T/a/junk/0"
     ctl_any rm -r /junk
     wait_for 30 has_writable "$T/a" $((promised - 2))
-    # On such a small disk, the replicas keep large removed files only for a few seconds.
+    # On such a small disk, the replicas keep large removed files only for a few seconds. But a reclaim waits four times
+    # as long as the one before it took, which is many seconds on a busy machine.
     is_reclaimed() { has_writable "$T/disk2" "$promised" || has_writable "$T/disk3" "$promised"; }
-    wait_for 30 is_reclaimed
+    wait_for 120 is_reclaimed
     wait_for 30 cp "$T/data" "$T/a/again"
     for i in 1 2 3; do
         not has_logged "$i" "event=disk_full|event=disk_low_hands_over"
