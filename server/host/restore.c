@@ -26,6 +26,7 @@ struct restored {
     int64_t time_ns;
     bool takes_over;
     struct lineage lineage; /* known only for a take-over */
+    struct buffer keys;     /* a line for each host key in the snapshot */
 };
 
 struct loading {
@@ -50,6 +51,11 @@ static void make_room(void *arg)
     struct loading *loading = arg;
 
     loading->is_blocked = loading->is_blocked || !data_await_store(loading->store);
+}
+
+static bool name_key(void *arg, const struct tree_client_key *key)
+{
+    return buffer_printf(arg, "    %s\n", key->name) == ERR_OK;
 }
 
 static enum err restore_store(const struct config *config, const char *path, struct restored *out,
@@ -79,6 +85,8 @@ static enum err restore_store(const struct config *config, const char *path, str
         out->index = tree_applied_index(tree);
         out->term = tree_applied_term(tree);
         out->time_ns = tree_applied_time_ns(tree);
+        tree_client_keys(tree, /* after */ 0, name_key, &out->keys);
+        err = out->keys.err;
     } else if (err == ERR_OK) {
         err = ERR_MEMORY;
     }
@@ -131,10 +139,9 @@ static enum err fill(const struct config *config, const char *path, struct resto
     return err;
 }
 
-enum err restore(const struct config *config, const char *path, const struct take_over *take_over,
-                 struct buffer *text, struct buffer *error)
+static enum err make_replica(const struct config *config, const char *path, struct restored *at,
+                             struct buffer *error)
 {
-    struct restored at = {.takes_over = take_over->is_wanted, .lineage = take_over->lineage};
     int lock_fd = -1;
 
     if (data_has(config->data, "identity") || data_has(config->data, "log") ||
@@ -145,32 +152,65 @@ enum err restore(const struct config *config, const char *path, const struct tak
     }
     enum err err = identity_lock(config->data, &lock_fd, error);
     if (err == ERR_OK) {
-        err = fill(config, path, &at, error);
+        err = fill(config, path, at, error);
     }
     if (err == ERR_OK) {
-        err = make_identity(config, &at, error);
+        err = make_identity(config, at, error);
     }
     if (lock_fd >= 0) {
         (void)close(lock_fd);
     }
     /* The snapshot names the members of the old ensemble, so this replica must leave that ensemble. */
     if (err == ERR_OK) {
-        err = recover_restored(config, &at.lineage, error);
+        err = recover_restored(config, &at->lineage, error);
     }
-    if (err != ERR_OK) {
-        if (error->len == 0) {
-            (void)buffer_printf(error, "cannot restore into %s: %s", config->data, err_text(err));
-        }
-        return err;
+    if (err != ERR_OK && error->len == 0) {
+        (void)buffer_printf(error, "cannot restore into %s: %s", config->data, err_text(err));
     }
-    if (at.takes_over) {
-        recover_describe_take_over(&at.lineage, text);
+    return err;
+}
+
+/* A snapshot cannot know which of its keys were revoked later, so the operator must see them before any host can connect. */
+static enum err describe_keys(const struct restored *at, struct buffer *text)
+{
+    if (at->keys.len == 0) {
+        return buffer_printf(
+            text, "The snapshot has no keys. Add the key of each host again, with its options:\n"
+                  "quorumctl key add NAME --file FILE.\n");
     }
     return buffer_printf(
         text,
+        "The snapshot has these keys, with the secrets that they had then:\n%s"
+        "Warning: a key that was removed or replaced since then works again, and its new\n"
+        "secret does not. If there is one, start with 'listen = none' in the\n"
+        "configuration, and correct it before any host can connect:\n"
+        "    quorumctl key rm NAME\n"
+        "    quorumctl key replace NAME --file FILE && quorumctl key retire NAME\n",
+        (const char *)at->keys.data);
+}
+
+static enum err describe(const struct restored *at, struct buffer *text)
+{
+    if (at->takes_over) {
+        recover_describe_take_over(&at->lineage, text);
+    }
+    (void)buffer_printf(
+        text,
         "Restored as of entry %" PRIu64 ". Start this replica: it is an ensemble of its own.\n"
-        "Add the others with empty directories and new ids: quorumctl members add.\n"
-        "Hosts with keys can connect only if the snapshot was saved --with-keys. Otherwise add\n"
-        "each key again, with its options: quorumctl key add NAME --file FILE.\n",
-        at.index);
+        "Add the others with empty directories and new ids: quorumctl members add.\n",
+        at->index);
+    return describe_keys(at, text);
+}
+
+enum err restore(const struct config *config, const char *path, const struct take_over *take_over,
+                 struct buffer *text, struct buffer *error)
+{
+    struct restored at = {.takes_over = take_over->is_wanted, .lineage = take_over->lineage};
+    enum err err = make_replica(config, path, &at, error);
+
+    if (err == ERR_OK) {
+        err = describe(&at, text);
+    }
+    buffer_done(&at.keys);
+    return err;
 }

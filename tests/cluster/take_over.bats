@@ -5,6 +5,7 @@
 # whole tree").
 
 load ../lib/cluster
+load ../lib/manual
 
 # Replaces the only replica by the snapshot.
 restore()
@@ -128,4 +129,33 @@ start_hosts()
     add_member 4 1
     ctl 4 snapshot save "$T/later"
     ctl 4 snapshot show "$T/later" | grep -x "$(grep ^lineage "$T/a/.quorumfs/status")"
+}
+
+@test "a restore names the keys that it revives, and the manual's steps correct them before a host can connect" {
+    reads() { quorumctl --timeout 2 --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$1.key" get /secret; }
+    start_ensemble 1
+    cd "$T" && umask 077
+    ctl 1 create /secret hidden
+    ctl 1 snapshot save without-keys
+    ctl 1 key add laptop >laptop.key
+    ctl 1 key add web1 >retired.key
+    ctl 1 snapshot save --with-keys snapshot
+    ctl 1 key rm laptop
+    ctl 1 key replace web1 >web1.key
+    ctl 1 key retire web1
+    wipe 1
+    prints '*has no keys*key add*' daemon 1 --restore without-keys
+    rm -r 1/data
+    prints $'*these keys*\n    laptop\n    web1\nWarning: *listen = none*' daemon 1 --restore snapshot --take-over
+
+    cp 1/conf open.conf
+    sed -i 's/^listen = .*/listen = none/' 1/conf
+    revive 1
+    not reads laptop
+    PAGE=backups on 1 'Keys after a restore' 1 /^systemctl/d
+    cp open.conf 1/conf
+    restart_replica 1
+    prints hidden reads web1
+    fails 1 '*key*' reads laptop
+    fails 1 '*key*' reads retired
 }
