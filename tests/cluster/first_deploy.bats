@@ -88,14 +88,12 @@ boot_all()
 
 is_healthy() { gives '.health.state == "works"' at "$1" quorumctl --json status; }
 answers() { prints "$1" at 1 curl -sS --max-time 20 http://web1:8081/; }
-knows_all() { [ "$(at "$1" grep '^roster' /mnt/q/.quorumfs/status | grep -o 'host[123]:2181' | wc -l)" -eq 3 ]; }
 
 wait_for_site()
 {
     local i
     for i in 1 2 3; do
         wait_for 120 is_healthy "$i"
-        wait_for 120 knows_all "$i"
     done
 }
 
@@ -149,6 +147,17 @@ all_works()
         at "$i" systemctl stop job
         at "$i" systemctl start quorumd
     done
+}
+
+@test "the host of a replica that is down gets its mount, which later returns to that replica" {
+    uses_its_own() { at 3 grep -E '^server (unix:|host3)' /mnt/q/.quorumfs/status; }
+    wait_for_site
+    at 3 systemctl stop quorumfs@q quorumd
+    at 3 systemctl start quorumfs@q
+    wait_for 60 at 3 sh -c 'echo alone >/mnt/q/from3'
+    not uses_its_own
+    at 3 systemctl start quorumd
+    wait_for 120 uses_its_own
 }
 
 # Like cron, these units leave their jobs running. A job needs two seconds to end.

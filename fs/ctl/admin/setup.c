@@ -369,6 +369,19 @@ static void print_ports(const struct setup *setup)
                  own == setup->small ? "" : ", and 2181 for all hosts");
 }
 
+/* Prints the replicas for this host's mount, as one word of the shell. A mount at boot knows only those that it names, and
+ * must start even if this host's replica does not. */
+static void print_servers(const struct setup *setup)
+{
+    (void)printf("unix:" SOCKET);
+    for (size_t i = 0; i < setup->count; i++) {
+        const char *host = setup->hosts[i].host;
+        if (setup->count > 1 && &setup->hosts[i] != setup->small) {
+            (void)printf(strchr(host, ':') != NULL ? ",'[%s]'" : ",%s", host);
+        }
+    }
+}
+
 static void print_next_steps(const struct setup *setup)
 {
     (void)printf("When all replicas run, go on with:\n\n    quorumctl status\n");
@@ -378,11 +391,14 @@ static void print_next_steps(const struct setup *setup)
     (void)printf("    quorumctl key add \"$(uname -n)\" --output " HOST_KEY_FILE "\n"
                  "    mkdir -p /mnt/q\n");
     if (access("/run/systemd/system", F_OK) != 0) {
-        (void)printf("    quorumfs -o key=" HOST_KEY_FILE " unix:" SOCKET " /mnt/q\n");
+        (void)printf("    quorumfs -o key=" HOST_KEY_FILE " ");
+        print_servers(setup);
+        (void)printf(" /mnt/q\n");
         return;
     }
-    (void)printf("    printf '%%s\\n' SERVERS=unix:" SOCKET " MOUNTPOINT=/mnt/q \\\n"
-                 "        OPTIONS=key=" HOST_KEY_FILE " > " DIR "/mounts/q\n"
+    (void)printf("    printf '%%s\\n' SERVERS=");
+    print_servers(setup);
+    (void)printf(" \\\n        MOUNTPOINT=/mnt/q OPTIONS=key=" HOST_KEY_FILE " > " DIR "/mounts/q\n"
                  "    systemctl enable --now quorumfs@q\n");
 }
 
