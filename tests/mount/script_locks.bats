@@ -1,4 +1,4 @@
-# shellcheck shell=bats disable=SC2034
+# shellcheck shell=bats disable=SC2016,SC2034
 # SPDX-License-Identifier: Apache-2.0
 #
 # The examples of docs/using/script-locks.md, read from that page. cluster/units.bats runs its unit.
@@ -196,4 +196,39 @@ SCRIPT
         wait_for 10 lists "$A/locks"
         wait_for 10 lists "$B/locks"
     done
+}
+
+# bats test_tags=large
+@test "a job that finds the lock taken can log the holder" {
+    local command
+    read -r _ _ _ _ _ _ command < <(recipe 'Why did a job not run?' 1)
+    script logger <<<$'#!/bin/sh\ncat >"$T/journal"'
+    LASTS=1 in_background setsid sh -c "${command/\/usr\/local\/bin\//}"
+    wait_for 10 has "$T/runs" run
+    setsid -w sh -c "${command/\/usr\/local\/bin\//}"
+    grep "holds .* $(uname -n) " "$T/journal"
+    has "$T/runs" run
+    echo >"$T/end"
+}
+
+# bats test_tags=large
+@test "the recipe for NFS makes a lock if it begins with set -C" {
+    LASTS=1 in_background setsid sh -ec 'cd "$A/locks"; set -C; echo $$ >mine; ln mine backup; rm mine; backup'
+    wait_for 10 has "$T/runs" run
+    sync "$B"
+    run -1 setsid -w rm "$B/locks/backup"
+    [[ $output == *busy* ]]
+    echo >"$T/end"
+    wait_for 10 lists "$B/locks"
+}
+
+# bats test_tags=large
+@test "with 'trap wait EXIT', the workers of a script that fails keep the lock of quorumctl" {
+    LASTS=1 in_background quorumctl lock "$A/job" -- sh -ec 'trap wait EXIT; backup & exit 3'
+    local holder=$! code=0
+    wait_for 10 has "$T/runs" run
+    run -122 quorumctl lock -w 1 "$B/job" -- backup
+    echo >"$T/end"
+    wait "$holder" || code=$?
+    [ "$code" = 3 ]
 }
