@@ -24,7 +24,9 @@ CONTEXT = {'github.token': 'GITHUB_TOKEN', 'github.repository': 'GITHUB_REPOSITO
 
 
 def run(*command, **options):
-    subprocess.run(command, check=True, stdin=subprocess.DEVNULL, **options)
+    """A failure prints no traceback, because a test shows only the last lines."""
+    if subprocess.run(command, stdin=subprocess.DEVNULL, **options).returncode != 0:
+        sys.exit(f'workflow.py: failed: {command[-1]}')
 
 
 def exit_like(child):

@@ -100,7 +100,8 @@ expect_image()
     start_container_host
     start_hub
 
-    python3 -B "$SOURCES/tests/lib/workflow.py" "$WORKFLOW" build "$T" --image "$T/image" >"$T/build.log" 2>&1
+    python3 -B "$SOURCES/tests/lib/workflow.py" "$WORKFLOW" build "$T" --image "$T/image" >"$T/build.log" 2>&1 ||
+        { tail -n 40 "$T/build.log" && false; }
     [ -z "${KEEP:-}" ] || cp -rT "$T/artifacts/release" "$KEEP"
     start_registry
     play publish
