@@ -322,6 +322,35 @@ resolves() { prints "192.0.2.$1" at 2 dig +short @127.0.0.1 ns.example.test; }
     at 2 systemctl is-active noisy
 }
 
+@test "a deploy makes the service load a change that was already made on the host" {
+    local deletes change agent
+    unit eager.service '[Service]' 'ExecStartPre=sh -c "cd /etc/eager; grep -r . >/run/loaded; ! grep deadly conf"' \
+        'ExecStart=tail -f /dev/null'
+    on_host_and_checkout() { at 1 env -C /srv/eager sh -c "$1" && at 2 env -C /etc/eager sh -c "$1"; }
+    has_loaded() { diff <(at 2 sort /run/loaded) <(at 1 env -C /srv/eager grep -r . | sort); }
+    echo first | save 1 /srv/eager/conf
+    for deletes in false true; do
+        watch_unit eager 'restart = true' 'health = true' "delete = $deletes"
+        at 2 systemctl restart eager quorumfs-watch@eager
+        q rollout wait -w 90 -n 1 /config/eager
+        for agent in running stopped; do
+            for change in 'echo new >other' 'echo more >>conf' 'rm other'; do
+                [ "$agent" = running ] || at 2 systemctl stop quorumfs-watch@eager
+                on_host_and_checkout "$change"
+                q put -r --delete /srv/eager /config/eager
+                at 2 systemctl start quorumfs-watch@eager
+                q rollout wait -w 90 -n 1 /config/eager
+                has_loaded
+            done
+            at 2 systemctl reset-failed eager quorumfs-watch@eager # forgets the starts, which have a limit
+        done
+    done
+    on_host_and_checkout 'echo deadly >>conf'
+    run -3 deploy eager
+    at 2 systemctl is-active eager
+    not at 2 grep deadly /etc/eager/conf
+}
+
 @test "a unit that waits for its socket is probed, and one that was stopped with status 143 stays stopped" {
     unit lazy.socket '[Socket]' 'ListenStream=127.0.0.1:82'
     unit lazy.service '[Service]' 'StandardInput=socket' 'ExecStart=perl /etc/lazy/run'

@@ -128,6 +128,6 @@ struct agent_event {
     struct agent_version version;
     enum agent_view view;
     enum probe probe;
-    bool is_unchanged; /* the files were in place already */
+    bool is_unchanged; /* the files were in place already, and not by an edit on the host */
     bool is_healthy;   /* a young unit has passed the health check */
 };

@@ -302,7 +302,7 @@ enum agent_result host_files_install(struct host_files *files, struct state *sta
     if (!run_step(files, install_begin)) {
         return host_files_fail(files, install->failed, install->error);
     }
-    *out_is_unchanged = install->changes == 0;
+    *out_is_unchanged = install->changes == 0 && !install->accepts_edit;
     return AGENT_OK;
 }
 

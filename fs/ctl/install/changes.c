@@ -120,6 +120,28 @@ enum origin changes_origin(const struct incoming *incoming, const struct manifes
     return is_same ? ORIGIN_TREE : ORIGIN_EDIT;
 }
 
+bool changes_accept_edit(const struct incoming *incoming, const struct manifest *list)
+{
+    const struct manifest *installed = incoming->installed;
+
+    for (size_t i = 0; installed->count != 0 && i < list->count; i++) {
+        const struct manifest_entry *entry = &list->entries[i];
+        enum origin origin = changes_origin(incoming, entry);
+        if (entry->ownership != OWNED_BY_HOST && entry->after.type != S_IFDIR &&
+            (origin == ORIGIN_EDIT || origin == ORIGIN_HOST)) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < installed->count; i++) {
+        const struct manifest_entry *old = &installed->entries[i];
+        if (old->ownership != OWNED_BY_HOST && manifest_get(list, old->path)->after.type == 0 &&
+            !incoming_excludes(incoming, old->path, old->after.type)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool stat_dir(int root, const char *path, struct stat *out)
 {
     int dir = files_open_dir(root, path, strlen(path));

@@ -24,6 +24,10 @@ bool changes_list(const struct incoming *incoming, const struct manifest *ignore
 
 enum origin changes_origin(const struct incoming *incoming, const struct manifest_entry *entry);
 
+/* True if the list accepts a file that the host has written or removed since the last installation. Such a file needs no
+ * replacement, but the service may never have loaded it. A first installation takes over what the service runs. */
+bool changes_accept_edit(const struct incoming *incoming, const struct manifest *list);
+
 /* Appends the log lines for one entry, each with a zero byte. `copy` is the number under which the file at the place was
  * saved, or 0. */
 bool changes_log(const struct incoming *incoming, const struct manifest_entry *entry, uint64_t copy,

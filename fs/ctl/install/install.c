@@ -250,6 +250,7 @@ static bool plan_and_replace(struct work *work)
     for (size_t i = 0; is_done && i < plan->count; i++) {
         is_done = prepare(work, &plan->entries[i]);
     }
+    install->accepts_edit = changes_accept_edit(&install->incoming, plan);
     incoming_close(&install->incoming);
     install->changes = work->list.count;
     if (!is_done || (!install->is_open && is_idle(work))) {

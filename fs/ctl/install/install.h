@@ -36,6 +36,7 @@ struct install {
     bool has_committed;           /* in this process */
     uint64_t committed_templates; /* render.stamp of that version */
     size_t changes;               /* the files that install_begin has set out to change */
+    bool accepts_edit;            /* of that call; see changes_accept_edit */
     struct manifest installed;    /* the last committed transaction */
     struct manifest pending;      /* the open one */
     struct buffer edited;         /* see install_find_edits */
