@@ -138,7 +138,7 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
 }
 
 @test "root waits for the socket of its replica, and setup refuses the data of an earlier one" {
-    prints '*quorumctl key add*' on_host 1 quorumctl setup 10.77.0.1
+    prints '*only clients of this host*quorumctl key add*' on_host 1 quorumctl setup 10.77.0.1
     wait_for 20 has_leader 1
     on_host 1 rm /run/quorumfs/quorumd.sock
     fails 1 '*no such socket*' on_host 1 quorumctl --timeout 1 ls /

@@ -365,6 +365,11 @@ static void print_ports(const struct setup *setup)
 {
     const struct setup_host *own = &setup->hosts[setup->own];
 
+    if (setup->count == 1) {
+        (void)printf("A single replica accepts only clients of this host. For others, set\n"
+                     "'listen = 0.0.0.0:2181' in " CONFIGURATION ", and restart it.\n");
+        return;
+    }
     (void)printf("In a firewall, open TCP port %u for the other replicas%s.\n", (unsigned)own->port,
                  own == setup->small ? "" : ", and 2181 for all hosts");
 }
@@ -457,9 +462,7 @@ static bool set_up(struct setup *setup)
         return setup_complain(DATA " has the data of an earlier setup. To keep that ensemble, put "
                                    "its configuration back. " START_OVER);
     }
-    if (setup->count > 1) {
-        print_ports(setup);
-    }
+    print_ports(setup);
     if (mkdir(DIR, 0755) != 0 && errno != EEXIST) {
         return setup_complain(DIR ": %s%s", strerror(errno),
                               errno == EACCES ? ": run it as root" : "");
