@@ -60,7 +60,8 @@ fleet()
     version conf.qtmpl 'two {{ a }}' sub/conf ''
     send_secrets 'a = sesame-2'
     version conf.qtmpl 'three {{ a }}' sub/conf ''
-    send
+    run -0 send
+    [[ $output != *.qsecrets* ]]
     prints 'three sesame-2' cat web1/conf
     prints 'a = sesame-sub' q get /config/app/sub/.qsecrets
     version conf.qtmpl 'four {{ a }}'
@@ -145,6 +146,23 @@ fleet()
     matches "$output" '*web1 has new values in its own file*web1 has also installed new values*'
     [[ $output != *'has no value'* ]]
     reports web1 '.edited == false'
+}
+
+@test "a dry run counts a host that would only lose its edit" {
+    fleet web1 db1
+    version conf.qtmpl 'a {{ a }}' .qvalues 'a = 1\n[db*]\na = 2'
+    gives '.changed_hosts == 1' send --json --dry-run
+    echo hotfix >web1/conf
+    reports web1 .edited
+    gives '.changed_hosts == 2' send --json --dry-run
+}
+
+@test "a deploy warns of a template that it stores under a plain name" {
+    version conf.qtmpl '{{ host }}'
+    run -0 q deploy --no-hosts "$T/new/conf.qtmpl" /config/conf
+    matches "$output" '*warning: *conf.qtmpl loses its name, so hosts install it unrendered*'
+    run -0 q deploy --no-hosts "$T/new/conf.qtmpl" /config/conf.qtmpl
+    [[ $output != *warning* ]]
 }
 
 @test "a deploy warns of tags that stay text, and the agent of a file that does not do what it seems to" {

@@ -221,6 +221,9 @@ static enum forecast forecast_host(struct sources *sources, struct effects effec
     if (effects.changes_files || !effects.changes_sources) {
         return effects.changes_files ? FILES_CHANGE : FILES_STAY;
     }
+    if (host->report->edited) {
+        return FILES_CHANGE; /* Each new version overwrites the edits. */
+    }
     if (sources->is_incomplete || sources->is_invalid || name[0] == '\0') {
         return FILES_MAY_CHANGE;
     }

@@ -255,7 +255,7 @@ static void finish_unneeded(struct plan *plan, size_t index)
         plan_describe(plan, index, "stays: it contains nodes that %sthe history does not cover",
                       subtree_has_excludes(plan->today) ? "are excluded, or that " : "");
     } else if (plan->local != NULL && !plan->today->keeps_others && today->attr.owner == 0 &&
-               !subtree_excludes(plan->today, today->path, subtree_is_dir(today))) {
+               subtree_is_dir(today) && !subtree_excludes(plan->today, today->path, true)) {
         plan_describe(plan, index, "stays: it has its own history setting");
     }
 }
