@@ -39,6 +39,10 @@ CPPFLAGS_ALL := -I. -isystem $(BUILD)/gen -D_GNU_SOURCE $(PKG_CFLAGS)
 WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion -Wcast-qual \
 	-Wstrict-prototypes -Wmissing-prototypes -Wundef -Wvla -Wswitch-enum -Wformat=2 \
 	-Wimplicit-fallthrough -Wwrite-strings -Wno-format-zero-length
+ifneq ($(findstring clang,$(CC)),)
+# GNU11 has typeof, but clang's -Wpedantic calls it an extension.
+WARNINGS += -Wno-language-extension-token
+endif
 ifdef SAN
 # Instrumentation makes gcc report false null dereferences; the release build keeps this warning.
 # `make check` builds for one short run, so compile time counts more there than the speed of the code.
