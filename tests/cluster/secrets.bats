@@ -73,6 +73,25 @@ fleet()
     run -1 grep -r sesame-1 web1.state
 }
 
+@test "secrets are refused or get a warning in a directory where no agent reads them" {
+    version conf.qtmpl '{{ a }}'
+    send_secrets 'a = sesame-old' --no-hosts
+    settle web1
+    mkdir all
+    cp -r new all/app
+    before=$(newest)
+    fails 1 '*no agent watches exactly this path*such as /config/app*' q deploy -w 20 --secrets <(echo 'a = sesame-new') all /config
+    version conf.qtmpl '{{ a }}' sub/.qsecrets 'a = sesame-new'
+    fails 0 '*warning: no agent reads /config/app/sub/.qsecrets*' send --dry-run
+    is_untouched "$before"
+    echo 'a = sesame-new' >all/.qsecrets
+    fails 0 '*warning: no agent reads /config/.qsecrets; the agents of /config/app*' q deploy -w 20 all /config
+    mv all/.qsecrets all/app
+    run -0 q deploy -w 20 all /config
+    [[ $output != *warning* ]]
+    prints sesame-new cat web1/conf
+}
+
 @test "secrets that are empty or wrong change nothing, and their original stays out of the tree" {
     cd "$T"
     before=$(newest)

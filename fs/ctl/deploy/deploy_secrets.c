@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/base/disk.h"
@@ -169,6 +170,57 @@ static bool check_agents(const struct deploy *deploy, const struct subtree_node 
     return true;
 }
 
+/* Returns an agent above or below the directory `dir`, or NULL if there is none, or if some agent watches `dir` itself. */
+static const Wire__HostReport *find_agent_beside(const struct fleet *fleet, ProtobufCBinaryData dir)
+{
+    const Wire__HostReport *found = NULL;
+
+    for (const struct fleet_host *host = fleet->hosts; host < fleet->hosts + fleet->host_count;
+         host++) {
+        ProtobufCBinaryData watched = host->report->path;
+        if (host->standing == STANDING_IGNORED) {
+            continue;
+        }
+        if (ctl_is_equal(watched, dir)) {
+            return NULL;
+        }
+        if (path_is_within(watched.data, watched.len, dir.data, dir.len) ||
+            path_is_within(dir.data, dir.len, watched.data, watched.len)) {
+            found = host->report;
+        }
+    }
+    return found;
+}
+
+/* An agent reads only the file at the top of its own path. So a rotation in another directory would seem to succeed, and leave
+ * the old secrets in use. `path` is that of the file in the tree. */
+static bool check_place(const struct deploy *deploy, const struct subtree_node *node,
+                        const struct buffer *path)
+{
+    const struct deploy_options *options = deploy->options;
+    size_t dir_len = path->len - strlen("/" SECRETS_NAME);
+    const Wire__HostReport *beside =
+        find_agent_beside(&deploy->machine.fleet, wire_bytes(path->data, MAX(dir_len, 1u)));
+
+    if (beside == NULL) {
+        return true;
+    }
+    if (options->secrets_file != NULL && node->parent == 0 && !options->policy.allows_no_hosts) {
+        (void)ctl_fail_because(deploy->ctl, options->argument, ERR_INVALID,
+                               "no agent watches exactly this path, so no host would get the "
+                               "secrets; deploy them to the path of each service, such as %s",
+                               ESCAPED(beside->path));
+        return false;
+    }
+    if (!deploy->has_reviewed) {
+        (void)fprintf(stderr,
+                      "quorumctl: deploy: warning: no agent reads %s; the agents of %s read only "
+                      "the " SECRETS_NAME " at the top of that path\n",
+                      ESCAPED(*path), ESCAPED(beside->path));
+    }
+    return true;
+}
+
 /* ---- private keys ---- */
 
 static bool check_keys(const struct deploy *deploy, const struct plan *plan)
@@ -199,7 +251,8 @@ bool deploy_check_secrets(const struct deploy *deploy, const struct plan *plan)
         if (secrets_is_path(i != 0 ? node->path : plan->today->top)) {
             is_fine = ctl_end(deploy->ctl, deploy->options->argument,
                               subtree_join(plan->today->top, node->path, &path)) == CTL_OK &&
-                      check_local_file(deploy, plan, node) && check_agents(deploy, node, &path);
+                      check_local_file(deploy, plan, node) && check_place(deploy, node, &path) &&
+                      check_agents(deploy, node, &path);
         }
     }
     buffer_done(&path);

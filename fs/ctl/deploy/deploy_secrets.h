@@ -10,6 +10,6 @@
 /* Reads the file of --secrets, if there is one, into deploy->secrets, and checks it. */
 bool deploy_read_secrets(struct deploy *deploy);
 
-/* Checks that the plan of a local directory publishes no private key (put_secrets.h). Checks each .qsecrets there, and
- * that the online agents can handle it. Warns of offline ones. */
+/* Checks that the plan of a local directory publishes no private key (put_secrets.h). Checks each .qsecrets there: that
+ * it lies where agents read it, and that the online ones can handle it. Warns of offline ones. */
 bool deploy_check_secrets(const struct deploy *deploy, const struct plan *plan);
