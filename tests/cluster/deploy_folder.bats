@@ -51,7 +51,7 @@ have_modes()
 @test "a mistyped --private publishes and prints no secret, but a pattern may match nothing" {
     mkdir "$T/new/ssl"
     echo top-secret >"$T/new/ssl/site.key"
-    for pattern in '*.kye' '*.KEY' "'*.key'" 'sls/*' stie.key /site.key; do
+    for pattern in '*.kye' '*.KEY' "'*.key'" 'sls/*' stie.key /site.key sie.key ssl/site.keyy sitw.key; do
         fails 1 '*nearly matches ssl/site.key*correct or remove*' send --private "$pattern"
     done
     run -1 send --dry-run --diff --private '*.kye'

@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/nearest.h"
 #include "fs/ctl/template/secrets.h"
 
 #define EXECUTE        (S_IXUSR | S_IXGRP | S_IXOTH)
@@ -263,8 +264,17 @@ static void simplify(const char *text, char out[static PATH_BYTES_MAX + 1])
     out[len] = '\0';
 }
 
-/* Only case, quotes, two swapped letters and missing leading directories count. A pattern with another letter may be
- * meant, as *.crt beside ca.crl. */
+/* True if the pattern has no wildcard, and differs from `path` by one wrong, missing or added letter. */
+static bool is_misspelt(const char *pattern, const char *path)
+{
+    struct nearest nearest = {.word = pattern + (pattern[0] == '/')};
+
+    nearest_offer(&nearest, path + (path[0] == '/'));
+    return strpbrk(pattern, "*?[") == NULL && nearest.name != NULL && nearest.distance <= 1;
+}
+
+/* Case, quotes, two swapped letters and missing leading directories count. With a wildcard, a pattern with another letter may
+ * be meant, as *.crt beside ca.crl. */
 static bool nearly_matches(const char *given_pattern, const char *given_path)
 {
     char pattern[PATH_BYTES_MAX + 1];
@@ -275,7 +285,7 @@ static bool nearly_matches(const char *given_pattern, const char *given_path)
     simplify(given_path, path);
     bool is_found = false;
     for (const char *rest = path; !is_found && rest != NULL; rest = strchr(rest + 1, '/')) {
-        is_found = is_private(patterns, rest, /* is_dir */ false);
+        is_found = is_private(patterns, rest, /* is_dir */ false) || is_misspelt(pattern, rest);
     }
     for (char *at = pattern; !is_found && *at != '\0'; at++) {
         const char pair[] = {at[0], at[1]};
