@@ -351,6 +351,33 @@ resolves() { prints "192.0.2.$1" at 2 dig +short @127.0.0.1 ns.example.test; }
     not at 2 grep deadly /etc/eager/conf
 }
 
+@test "an original that the host has put back is loaded, and a file that the agent only takes over is not" {
+    unit calm.service '[Service]' 'ExecStartPre=sh -c "cat /etc/calm/* >/run/loaded"' 'ExecStart=tail -f /dev/null'
+    started() { at 2 systemctl show --value -p InvocationID calm; }
+    echo conf | save 2 /etc/calm/conf
+    echo extra | save 2 /etc/calm/extra
+    echo own | save 2 /etc/calm/shared
+    at 2 systemctl start calm
+    before=$(started)
+    at 1 mkdir /srv/calm
+    watch_unit calm 'restart = true' 'health = true' 'exclude = extra'
+    echo conf | save 1 /srv/calm/conf
+    echo extra | save 1 /srv/calm/extra
+    deploy calm
+    at 2 systemctl stop quorumfs-watch@calm
+    at 2 sed -i /^exclude/d "$WATCHES/calm.conf"
+    at 2 systemctl start quorumfs-watch@calm
+    q rollout wait -w 90 -n 1 /config/calm
+    prints "$before" started
+
+    echo deployed | save 1 /srv/calm/shared
+    deploy calm
+    echo own | save 2 /etc/calm/shared
+    at 1 rm /srv/calm/shared
+    deploy calm
+    prints $'conf\nextra\nown' at 2 cat /run/loaded
+}
+
 @test "a unit that waits for its socket is probed, and one that was stopped with status 143 stays stopped" {
     unit lazy.socket '[Socket]' 'ListenStream=127.0.0.1:82'
     unit lazy.service '[Service]' 'StandardInput=socket' 'ExecStart=perl /etc/lazy/run'

@@ -120,26 +120,50 @@ enum origin changes_origin(const struct incoming *incoming, const struct manifes
     return is_same ? ORIGIN_TREE : ORIGIN_EDIT;
 }
 
-bool changes_accept_edit(const struct incoming *incoming, const struct manifest *list)
+static bool is_owned_file(const struct manifest_entry *entry)
 {
-    const struct manifest *installed = incoming->installed;
+    return entry->ownership != OWNED_BY_HOST && entry->after.type != S_IFDIR;
+}
 
-    for (size_t i = 0; installed->count != 0 && i < list->count; i++) {
-        const struct manifest_entry *entry = &list->entries[i];
-        enum origin origin = changes_origin(incoming, entry);
-        if (entry->ownership != OWNED_BY_HOST && entry->after.type != S_IFDIR &&
-            (origin == ORIGIN_EDIT || origin == ORIGIN_HOST)) {
-            return true;
-        }
-    }
-    for (size_t i = 0; i < installed->count; i++) {
-        const struct manifest_entry *old = &installed->entries[i];
-        if (old->ownership != OWNED_BY_HOST && manifest_get(list, old->path)->after.type == 0 &&
-            !incoming_excludes(incoming, old->path, old->after.type)) {
+/* True if the list gives the agent a file that the host has written. If the version is the same, only a change of `exclude`
+ * can have added a name. */
+static bool takes_edit(const struct incoming *incoming, const struct manifest *list)
+{
+    bool is_new_version = list->versions.serial != incoming->installed->versions.serial;
+
+    for (size_t i = 0; i < list->count; i++) {
+        enum origin origin = changes_origin(incoming, &list->entries[i]);
+        if (is_owned_file(&list->entries[i]) &&
+            (origin == ORIGIN_EDIT || (origin == ORIGIN_HOST && is_new_version))) {
             return true;
         }
     }
     return false;
+}
+
+/* True if the version drops this installed file, and so removes it or gives its name other data. */
+static bool drops(const struct incoming *incoming, const struct manifest *list,
+                  const struct manifest_entry *old)
+{
+    const struct manifest_entry *next = manifest_get(list, old->path);
+
+    return next->ownership == OWNED_BY_HOST && !files_are_same(next->after, old->after) &&
+           !incoming_excludes(incoming, old->path, old->after.type);
+}
+
+bool changes_accept_edit(const struct incoming *incoming, const struct manifest *list)
+{
+    const struct manifest *installed = incoming->installed;
+    bool has_installed = false;
+
+    for (size_t i = 0; i < installed->count; i++) {
+        const struct manifest_entry *old = &installed->entries[i];
+        if (is_owned_file(old) && drops(incoming, list, old)) {
+            return true;
+        }
+        has_installed = has_installed || is_owned_file(old);
+    }
+    return has_installed && takes_edit(incoming, list);
 }
 
 static bool stat_dir(int root, const char *path, struct stat *out)
