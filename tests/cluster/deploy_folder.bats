@@ -51,9 +51,10 @@ have_modes()
 @test "a mistyped --private publishes and prints no secret, but a pattern may match nothing" {
     mkdir "$T/new/ssl"
     echo top-secret >"$T/new/ssl/site.key"
-    for pattern in '*.kye' '*.KEY' "'*.key'" 'sls/*' stie.key /site.key sie.key ssl/site.keyy sitw.key; do
+    for pattern in '*.kye' '*.KEY' "'*.key'" 'sls/*' stie.key /site.key sie.key ssl/site.keyy sl/; do
         fails 1 '*nearly matches ssl/site.key*correct or remove*' send --private "$pattern"
     done
+    fails 1 '*nearly matches site.key*' q deploy --no-hosts --private sie.key "$T/new/ssl/site.key" /config/site.key
     run -1 send --dry-run --diff --private '*.kye'
     [[ $output != *top-secret* ]]
     run -0 send --dry-run --diff --private '*.pem'
@@ -71,8 +72,8 @@ have_modes()
 
 @test "a --private that is meant for other directories may resemble a public file" {
     mkdir "$T/new/sql"
-    files sql/schema:644 config.yml:644 example.env:644 ca.crl:644 app.pom:644
-    send --private 'ssl/*' --private secrets/config.yml --private .env --private '*.crt' --private '*.pem'
+    files sql/schema:644 config.yml:644 example.env:644 env:644 ca.crl:644 app.pom:644
+    send --private 'ssl/*' --private secrets/config.yml --private .env --private '*.crt' --private '*.pem' --private ssl --private ca.crt
 }
 
 @test "a note may begin with the name of an option" {

@@ -11,10 +11,10 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/nearest.h"
 #include "fs/ctl/template/secrets.h"
 
 #define EXECUTE        (S_IXUSR | S_IXGRP | S_IXOTH)
@@ -264,16 +264,38 @@ static void simplify(const char *text, char out[static PATH_BYTES_MAX + 1])
     out[len] = '\0';
 }
 
-/* True if the pattern has no wildcard, and differs from `path` by one wrong, missing or added letter. */
-static bool is_misspelt(const char *pattern, const char *path)
+/* True if one text is the other with one more letter. */
+static bool differ_by_a_letter(const char *a, size_t a_len, const char *b, size_t b_len)
 {
-    struct nearest nearest = {.word = pattern + (pattern[0] == '/')};
+    const char *longer = a_len > b_len ? a : b;
+    const char *shorter = a_len > b_len ? b : a;
+    size_t len = MIN(a_len, b_len);
+    size_t same = 0;
 
-    nearest_offer(&nearest, path + (path[0] == '/'));
-    return strpbrk(pattern, "*?[") == NULL && nearest.name != NULL && nearest.distance <= 1;
+    while (same < len && longer[same] == shorter[same]) {
+        same++;
+    }
+    return MAX(a_len, b_len) == len + 1 && isalpha((unsigned char)longer[same]) &&
+           memcmp(longer + same + 1, shorter + same, len - same) == 0;
 }
 
-/* Case, quotes, two swapped letters and missing leading directories count. With a wildcard, a pattern with another letter may
+/* True if the pattern has no wildcard, and names `path` or a directory above it, except for one missing or added letter. */
+static bool is_misspelt(const char *pattern, const char *path)
+{
+    pattern += strspn(pattern, "/");
+    path += strspn(path, "/");
+    size_t len = strlen(pattern);
+    len -= len != 0 && pattern[len - 1] == '/';
+    for (size_t end = strlen(path); end != 0 && strpbrk(pattern, "*?[") == NULL; end--) {
+        if ((path[end] == '\0' || path[end] == '/') &&
+            differ_by_a_letter(pattern, len, path, end)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Only case, quotes, two swapped letters, missing leading directories and is_misspelt count. A pattern with another letter may
  * be meant, as *.crt beside ca.crl. */
 static bool nearly_matches(const char *given_pattern, const char *given_path)
 {
@@ -314,18 +336,24 @@ static bool is_public_file(const struct subtree *subtree, size_t index)
     return !subtree_is_dir(node) && node->target == NULL && (node->attr.mode & S_IROTH) != 0;
 }
 
-/* Returns the index of a file that becomes public, and that the pattern nearly matches, or SUBTREE_NONE. */
-static size_t find_missed(const struct subtree *wanted, const struct subtree *today,
-                          const char *pattern)
+/* Returns the name of a file that becomes public, and that the pattern nearly matches, or NULL. */
+static const char *find_missed(const struct subtree *wanted, const struct subtree *today,
+                               const char *pattern)
 {
-    for (size_t i = 1; i < wanted->count; i++) {
+    char slashed[PATH_BYTES_MAX + 2];
+
+    for (size_t i = 0; i < wanted->count; i++) {
         const char *path = wanted->nodes[i].path;
-        if (is_public_file(wanted, i) && !is_public_file(today, subtree_find(today, path)) &&
-            nearly_matches(pattern, path)) {
-            return i;
+        if (!is_public_file(wanted, i) || is_public_file(today, subtree_find(today, path))) {
+            continue;
+        }
+        const char *name = i != 0 ? path + 1 : basename(wanted->top);
+        (void)snprintf(slashed, sizeof slashed, "/%s", name);
+        if (nearly_matches(pattern, slashed)) {
+            return name;
         }
     }
-    return SUBTREE_NONE;
+    return NULL;
 }
 
 bool put_modes_check_typos(const struct put_modes *modes, const struct subtree *today)
@@ -334,13 +362,13 @@ bool put_modes_check_typos(const struct put_modes *modes, const struct subtree *
 
     for (size_t i = 0; modes->privates != NULL && modes->privates[i] != NULL; i++) {
         const char *pattern = modes->privates[i];
-        size_t missed =
-            hides_a_file(wanted, pattern) ? SUBTREE_NONE : find_missed(wanted, today, pattern);
-        if (missed != SUBTREE_NONE) {
+        const char *missed =
+            hides_a_file(wanted, pattern) ? NULL : find_missed(wanted, today, pattern);
+        if (missed != NULL) {
             (void)ctl_fail_because(wanted->ctl, wanted->top, ERR_INVALID,
                                    "--private '%s' matches no file, but nearly matches %s, which "
                                    "all could then read; correct or remove the pattern",
-                                   ctl_quote(pattern), ctl_quote(wanted->nodes[missed].path + 1));
+                                   ctl_quote(pattern), ctl_quote(missed));
             return false;
         }
     }
