@@ -77,10 +77,12 @@ fleet()
     version conf.qtmpl '{{ a }}'
     send_secrets 'a = sesame-old' --no-hosts
     settle web1
+    in_background quorumctl --server "unix:$T/1/sock" watch -r --name copier /config --exec true
+    wait_for 20 gives 'any(.hosts[]; .host == "copier")' q --json rollout status --long /config
     mkdir all
     cp -r new all/app
     before=$(newest)
-    fails 1 '*no agent watches exactly this path*such as /config/app*' q deploy -w 20 --secrets <(echo 'a = sesame-new') all /config
+    fails 1 '*no agent installs exactly this path*such as /config/app*' q deploy -w 20 --secrets <(echo 'a = sesame-new') all /config
     version conf.qtmpl '{{ a }}' sub/.qsecrets 'a = sesame-new'
     fails 0 '*warning: no agent reads /config/app/sub/.qsecrets*' send --dry-run
     is_untouched "$before"

@@ -170,7 +170,8 @@ static bool check_agents(const struct deploy *deploy, const struct subtree_node 
     return true;
 }
 
-/* Returns an agent above or below the directory `dir`, or NULL if there is none, or if some agent watches `dir` itself. */
+/* Returns an agent above or below the directory `dir`, or NULL if there is none, or if some agent watches `dir` itself. Only
+ * agents that render templates count. */
 static const Wire__HostReport *find_agent_beside(const struct fleet *fleet, ProtobufCBinaryData dir)
 {
     const Wire__HostReport *found = NULL;
@@ -178,7 +179,9 @@ static const Wire__HostReport *find_agent_beside(const struct fleet *fleet, Prot
     for (const struct fleet_host *host = fleet->hosts; host < fleet->hosts + fleet->host_count;
          host++) {
         ProtobufCBinaryData watched = host->report->path;
-        if (host->standing == STANDING_IGNORED) {
+        bool may_render = host->report->kind == WIRE__AGENT_KIND__AGENT_KIND_RENDERS ||
+                          host->report->kind == WIRE__AGENT_KIND__AGENT_KIND_UNKNOWN;
+        if (host->standing == STANDING_IGNORED || !may_render) {
             continue;
         }
         if (ctl_is_equal(watched, dir)) {
@@ -207,7 +210,7 @@ static bool check_place(const struct deploy *deploy, const struct subtree_node *
     }
     if (options->secrets_file != NULL && node->parent == 0 && !options->policy.allows_no_hosts) {
         (void)ctl_fail_because(deploy->ctl, options->argument, ERR_INVALID,
-                               "no agent watches exactly this path, so no host would get the "
+                               "no agent installs exactly this path, so no host would get the "
                                "secrets; deploy them to the path of each service, such as %s",
                                ESCAPED(beside->path));
         return false;
