@@ -43,7 +43,10 @@ struct row {
     struct attempt_event event;
 };
 
-/* ROW(event, action, its facts...) */
+/* ROW(event, action, its facts...). GNU11 allows a row without facts, but clang's -Wpedantic does not. */
+#ifdef __clang__
+#pragma clang diagnostic ignored "-Wgnu-zero-variadic-macro-arguments"
+#endif
 #define ROW(what, action, ...)                  \
     {                                           \
         ATTEMPT_##action,                       \
