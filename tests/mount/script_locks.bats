@@ -41,9 +41,9 @@ start_by_cron()
     follow 'Seeing the holder' 1 "$B" | grep "^backup  *made .* $(uname -n) $GROUP nightly$"
     kill -9 "$GROUP"
     wait "$GROUP" || true
-    in_background setsid sh -c "$(recipe Waiting 1 "$B")"
+    in_background setsid sh -c 'sleep() { : >"$T/waits"; command sleep "$1"; }; '"$(recipe Waiting 1 "$B")"
     local waiter=$!
-    wait_for 10 pgrep -P "$waiter" sleep
+    wait_for 10 test -e "$T/waits"
     run -75 setsid -w nightly-b
     has "$T/runs" run
     echo >"$T/end"
