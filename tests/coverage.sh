@@ -8,6 +8,7 @@ cd "$(dirname "$0")/.."
 
 export BUILD=build/coverage
 export QUORUMFS_BIN="$PWD/$BUILD/bin" QUORUMFS_TESTS="$PWD/$BUILD/tests"
+unset QUORUMFS_STATIC # This build has no static programs, so their tests are skipped.
 rm -rf "$BUILD/counts"
 mkdir -m 1777 "$BUILD/counts"
 # Tests also run the programs as other users, who must be able to write the counters.
