@@ -276,8 +276,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     done
     start 'exec = false'
     reports '.state == "refused"'
-    end_process "$AGENT"
-    [ ! -e etc ]
+    wait_for 20 test ! -e etc # The agent tries again, and each try makes the directory for a moment.
 }
 
 @test "an agent that may neither mount nor change others' files keeps permissions and default ACLs" {
