@@ -57,6 +57,10 @@ play()
     play unlock_on_full_disk
 }
 
+@test "a close reports a full disk, although another program's unlock has sent the append again" {
+    play close_beside_unlock
+}
+
 @test "quorumctl lock and elect outlast the session of their mount, and warn of a shorter timeout" {
     play outlasting
 }

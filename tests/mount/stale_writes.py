@@ -224,6 +224,29 @@ def unlock_on_full_disk(world):
         assert error_of(os.write, log, b'refused\n') == errno.ENOSPC
 
 
+def close_beside_unlock(world):
+    """An unlock and then a close wait for one append in flight. It fails, and the unlock sends it again."""
+    host = world.host('full', 1, PATIENT, is_remote=True)
+    holder = start(host, python('fd = os.open("lock", os.O_RDWR | os.O_CREAT)', 'fcntl.flock(fd, fcntl.LOCK_EX)', tell('locked'),
+                                await_word('unlock'), tell('unlocks'), 'fcntl.flock(fd, fcntl.LOCK_UN)'))
+    writer = start(host, python('fd = os.open("log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)', 'os.write(fd, b"one")', 'os.fsync(fd)',
+                                tell('opened'), await_word('write'), 'os.write(fd, b"two")', await_word('close'), tell('closes'),
+                                'os.close(fd)'), stderr=subprocess.PIPE)
+    wait_for_word('locked')
+    wait_for_word('opened')
+    with world.full_disk():
+        wait_until(lambda: error_of(write, f'{world.near.root}/probe', b'x', 'ab') == errno.ENOSPC, 'the disk is full')
+        host.link.stall()
+        sends(host, write, f'{T}/write', b'')
+        for word in 'unlock', 'close':
+            write(f'{T}/{word}', b'')
+            wait_for_word(f'{word}s')
+            time.sleep(0.3)  # duration: the call reaches the mount; any other order must give the error too
+        host.link.heal()
+        assert b'No space left on device' in writer.communicate(timeout=PATIENCE)[1], 'the close has succeeded'
+        holder.wait(PATIENCE)
+
+
 def outlasting(world):
     host = world.host('long', 1, 'session_timeout=60')
     show = ['--', 'sh', '-c', f'{BIN}/quorumctl --server unix:{world.replicas[0].socket} --json session ls']

@@ -88,12 +88,16 @@ static void flushed(struct task *task, enum err err)
     (void)owner_release(task->inode, task->fi.lock_owner, task);
 }
 
-/* If the change in flight has come back, the close decides anew whether it publishes that change. */
+/* If the change in flight has come back, the close decides anew whether it publishes that change. Another waiter, such as
+ * an unlock, may have sent it again already. */
 static void awaited(struct task *task, enum err err)
 {
-    if (task->publish.is_postponed &&
-        handle_flush_publishes(task->mount, task->handle, ops_tid(task))) {
+    bool is_back = task->publish.is_postponed;
+
+    if (is_back && handle_flush_publishes(task->mount, task->handle, ops_tid(task))) {
         task_publish(task, flushed);
+    } else if (is_back && publish_is_in_flight_for(task->inode, task->handle)) {
+        task_await_publish(task, awaited);
     } else {
         flushed(task, err);
     }
