@@ -5,7 +5,6 @@
 # whole tree").
 
 load ../lib/cluster
-load ../lib/manual
 
 # Replaces the only replica by the snapshot.
 restore()
@@ -132,6 +131,7 @@ start_hosts()
 }
 
 @test "a restore names the keys that it revives, and the manual's steps correct them before a host can connect" {
+    load ../lib/manual # Only here: its function `quorumctl` would hide the pid of a watch.
     reads() { quorumctl --timeout 2 --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$1.key" get /secret; }
     start_ensemble 1
     cd "$T" && umask 077
