@@ -16,7 +16,7 @@ export SOAK=1
 # The name and the command of each stage.
 # shellcheck disable=SC2016 # to be expanded by the stage
 STAGES='
-check        make check
+check        JOB_CASES=1000 make check
 old-kernel   QUORUMFS_KERNEL=6.1 ONLY="mapped exercise reading followers locks" make mount-tests
 linux-5.10   tests/kernel/debian11.sh
 static       make static && OTHER_QUORUMD=$PWD/build/static/bin/quorumd make mixed-tests
