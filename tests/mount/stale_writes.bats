@@ -61,6 +61,10 @@ play()
     play close_beside_unlock
 }
 
+@test "the close of a locked file reports a full disk, although another program's append waits behind its own" {
+    play close_with_lock
+}
+
 @test "quorumctl lock and elect outlast the session of their mount, and warn of a shorter timeout" {
     play outlasting
 }

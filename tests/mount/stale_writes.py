@@ -247,6 +247,26 @@ def close_beside_unlock(world):
         holder.wait(PATIENCE)
 
 
+def close_with_lock(world):
+    """The close of a locked file finds its append in flight, and another program's append behind that."""
+    host = world.host('full', 1, PATIENT, is_remote=True)
+    writer = start(host, python('fd = os.open("log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)', 'fcntl.lockf(fd, fcntl.LOCK_EX)',
+                                'os.write(fd, b"one")', 'os.fsync(fd)', tell('opened'), await_word('write'), 'os.write(fd, b"two")',
+                                await_word('close'), tell('closes'), 'os.close(fd)'), stderr=subprocess.PIPE)
+    wait_for_word('opened')
+    other = os.open(f'{host.root}/log', os.O_WRONLY | os.O_APPEND)
+    with world.full_disk():
+        wait_until(lambda: error_of(write, f'{world.near.root}/probe', b'x', 'ab') == errno.ENOSPC, 'the disk is full')
+        host.link.stall()
+        sends(host, write, f'{T}/write', b'')
+        os.write(other, b'other')
+        write(f'{T}/close', b'')
+        wait_for_word('closes')
+        time.sleep(0.3)  # duration: the call reaches the mount; any other order must give the error too
+        host.link.heal()
+        assert b'No space left on device' in writer.communicate(timeout=PATIENCE)[1], 'the close has succeeded'
+
+
 def outlasting(world):
     host = world.host('long', 1, 'session_timeout=60')
     show = ['--', 'sh', '-c', f'{BIN}/quorumctl --server unix:{world.replicas[0].socket} --json session ls']

@@ -96,7 +96,7 @@ static void awaited(struct task *task, enum err err)
 
     if (is_back && handle_flush_publishes(task->mount, task->handle, ops_tid(task))) {
         task_publish(task, flushed);
-    } else if (is_back && publish_is_in_flight_for(task->inode, task->handle)) {
+    } else if (is_back && task->handle->sent) {
         task_await_publish(task, awaited);
     } else {
         flushed(task, err);
@@ -157,9 +157,9 @@ void ops_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     bool has_lock = owner_has_locks(inode, fi->lock_owner);
     /* A publish in flight might already contain this program's changes, if a timer or another program started it. The
-     * close must wait for that publish. */
+     * close must wait for that publish. An unlock waits too, but reports no error. */
     bool sent = handle_is_writer(handle) && publish_is_in_flight_for(inode, handle) &&
-                !(has_lock && publish_is_pending(inode));
+                (handle->sent || !(has_lock && publish_is_pending(inode)));
     if (!publishes && !sent && !has_lock) {
         unreported_note_close(mount, handle, tid);
         (void)fuse_reply_err(req, err_errno(note_close_error(handle, err)));
