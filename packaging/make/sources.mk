@@ -78,3 +78,9 @@ system_suits = PKG_CONFIG='$(PKG_CONFIG)' packaging/libraries.sh suit $(rocksdb)
 here_or_in_debian12 = $(system_suits); case $$? in 0) $(1) ;; 3) $(2) ;; *) false ;; esac
 # Use all processors unless the user gave a job count.
 parallel = $(MAKE) $(or $(filter -j%,$(MAKEFLAGS)),-j$(JOBS))
+# Goals such as `deb` and `test` start a make of their own. They take turns, because two would write the same files at once.
+ifeq ($(MAKELEVEL),0)
+ifneq ($(and $(word 2,$(MAKECMDGOALS)),$(filter-out all everything install $(BUILD)/%,$(MAKECMDGOALS))),)
+.NOTPARALLEL:
+endif
+endif

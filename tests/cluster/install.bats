@@ -99,6 +99,14 @@ rocksdb_of()
     done
 }
 
+@test "make -j runs its goals in turn, so that two builds do not write the same files" {
+    mkdir -p "$T/clone/tests"/{unit,raft}
+    cp -r Makefile common packaging "$T/clone"
+    # duration: the work of a goal. One that starts meanwhile finds the directory.
+    printf '#!/bin/sh\nmkdir busy && sleep 0.5 && rmdir busy\n' | tee "$T/clone/packaging/install.sh" >"$T/clone/packaging/demo/down.sh"
+    env -u MAKEFLAGS -u MAKELEVEL make -sC "$T/clone" -j2 down uninstall
+}
+
 @test "without dpkg, make unit installs nothing and names every missing library" {
     local program
     mkdir "$T/bin" "$T/modules"
