@@ -6,8 +6,8 @@
 
 #include "tests/lib/test.h"
 
-/* Under qemu-user a program cannot execute itself, become a subreaper or make a pid namespace, and
- * /proc shows the emulator's name. */
+/* Under qemu-user a program cannot execute itself, become a subreaper or make a pid namespace.
+ * /proc shows the emulator's name, and that it catches every signal. */
 static inline void skip_if_emulated(void)
 {
     if (getenv("QUORUMFS_EMULATOR") != NULL) {

@@ -11,6 +11,7 @@
 
 #include "common/base/clock.h"
 #include "fs/mount/ops/ops.h"
+#include "tests/lib/emulator.h"
 #include "tests/lib/locks.h"
 
 FIXTURE(void, locks_setup, locks_teardown);
@@ -456,6 +457,7 @@ TEST_F(the_write_of_a_closed_file_is_not_sent_in_the_next_session)
 
 TEST_F(the_write_of_a_killed_process_is_not_kept_although_it_is_gone_before_its_call_fails)
 {
+    skip_if_emulated();
     pid_t writer = fork();
     assert_true(writer >= 0);
     if (writer == 0) {
