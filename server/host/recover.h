@@ -7,7 +7,7 @@
  * Each step is made durable before the next:
  *     1. The identity gets a new random ensemble id. Until step 2 is done, the file `lineage` keeps the old lineage.
  *     2. The tree gets the whole log, including entries that no majority ever had. Its applied index then skips all
- *        indexes that the old ensemble can have used, because zxids, fences and session ids are indexes.
+ *        indexes that the old ensemble can have used, because zxids, fences and session ids are indexes. The inos skip too.
  *     3. The log begins anew after that index.
  *     4. The record {term, vote} gets a term above all terms in the log, and a vote for this replica.
  *     5. The log gets an entry in that term, which makes this replica the only member.

@@ -22,5 +22,6 @@ struct tree_origin {
 };
 
 struct tree_origin tree_origin(struct tree *tree);
-/* Skips to origin->index, as if the entries up to it were empty. Only for a stopped replica that founds an ensemble. */
+/* Skips to origin->index, as if the entries up to it were empty. Also skips inos, because the kernels of running hosts
+ * still know lost nodes by theirs. Only for a stopped replica that founds an ensemble. */
 void tree_set_origin(struct tree *tree, const struct tree_origin *origin);

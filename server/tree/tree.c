@@ -20,6 +20,10 @@
 
 #define ROOT_MODE 0755u
 
+/* An origin skips a million indexes for each second since the previous one, or since 1970. So it skips 3,900 inos for each
+ * of them. Indexes stay below 2^53, and a mount needs inos below 2^45. */
+#define INDEXES_PER_INO 256u
+
 /* The state row holds a format byte and these fields. Older releases wrote shorter rows. Format 1 ends before
  * feature_level, and format 2 ends before owned_count. */
 #define STATE_FORMAT    3u
@@ -241,6 +245,7 @@ void tree_set_origin(struct tree *tree, const struct tree_origin *origin)
     CHECK_OP(origin->index, >, tree->index);
     row_put_numbered(tree, ORIGIN_KEY, origin->index,
                      name_of(lineage->id, lineage->is_known ? sizeof lineage->id : 0));
+    tree->next_ino += (origin->index - tree->index) / INDEXES_PER_INO;
     tree->index = origin->index;
     tree_state_store(tree);
 }

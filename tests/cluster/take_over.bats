@@ -59,7 +59,7 @@ start_hosts()
     for round in 1 2; do
         restore --take-over 7>&- 9>&-
         grep 'agents will install its older state' "$T/said"
-        create_texts 1 3 # These reuse the inode number of the lost file.
+        create_texts 1 3
         wait_for 30 all_show old
         ctl 1 rollout wait -n 1 /app
         [ ! -e "$T/a/lost" ]
@@ -74,6 +74,26 @@ start_hosts()
 
 # `make test` runs only the main cases above.
 # bats file_tags=large
+
+@test "a program in a lost directory never gets into a new one, also after a second restore of one file" {
+    start_ensemble 1
+    mount_tree a 1
+    ctl 1 snapshot save "$T/snapshot"
+    mkdir "$T/a/0"
+    for round in 1 2; do
+        lost=$T/a/$((round - 1))
+        in_background env -C "$lost" tail -f /dev/null
+        cwd=/proc/$!/cwd
+        wait_for 10 test "$cwd" -ef "$lost"
+        restore --take-over
+        ctl 1 create --dir "/$round"
+        ctl 1 create "/$round/conf" new
+        wait_for 30 shows "a/$round/conf" new
+        not rm "$cwd/conf"
+        not touch "$cwd/stray"
+        prints conf ctl 1 ls "/$round"
+    done
+}
 
 @test "hosts follow no drill, and do not return after a take-over" {
     start_hosts

@@ -32,6 +32,11 @@ restore_under_a_mount()
     wait_for 10 heard
     if [ "$1" = with_lock ]; then
         exec 9>"$A/lock" && flock 9
+    elif [ "$1" = with_directory ]; then
+        mkdir "$A/directory"
+        in_background env -C "$A/directory" tail -f /dev/null
+        program=$!
+        wait_for 10 test "/proc/$program/cwd" -ef "$A/directory"
     else
         in_background keep_open
         wait_for 10 test -e "$T/opened"
@@ -106,6 +111,14 @@ others_are_safe()
     goes_on
     has "$A/n20" x
     others_are_safe
+}
+
+@test "known fault: after restored data folders, a program in a lost directory gets into a new one" {
+    restore_under_a_mount with_directory
+    start_all
+    goes_on
+    mkdir "$A/new"{1..20}
+    find "$A/new"* -maxdepth 0 -samefile "/proc/$program/cwd/." | grep new
 }
 
 @test "restored data folders: a lost file that is open never becomes another one" {
