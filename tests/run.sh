@@ -147,8 +147,14 @@ count_tests='
 # cmocka gives no reason.
 reasons_of_skips='s/^ok .*# skip //p; s/^not ok .*# SKIP.*/a unit test needs root, or a machine without emulator and tmpfs/p'
 
+# Reads TAP. Prints each failed test, and the first lines about it, which name the place of the failure.
+# shellcheck disable=SC2016 # the dollars are awk's
+list_failures='
+    /^(not )?ok / { left = /^not/ && !/# SKIP/ ? 4 : 0 }
+    left-- > 0 { print "    " substr($0, 1, 160) }'
+
 # judge NAME FILE STATUS SECONDS: prints one line for the test file, and all its output if something failed. Writes the
-# counts and the processor seconds into $name.count.
+# counts and the processor seconds into $name.count, and a short list of the failures into $name.failures.
 judge()
 {
     tap=$results/$1.tap
@@ -185,6 +191,7 @@ COUNTS
         if [ -n "$why" ]; then
             printf '    %s: %s\n' "$2" "$why"
         fi
+        { echo "failed in $2${why:+: $why}" && awk "$list_failures" "$tap"; } >"$results/$1.failures"
     fi
 }
 
@@ -327,6 +334,7 @@ grep '+timed$' "$results/files" | run_files 1
 # A test file that produced no count has failed too, for example because the disk was full.
 lost=$(($(wc -l <"$results/files") - $(find "$results" -name '*.count' | wc -l)))
 tell_skips
+cat "$results"/*.failures 2>/dev/null # again, because a viewer of a long log may show only its end
 { echo "0 $lost 0" && cat "$results"/*.count 2>/dev/null; } >"$results/counts"
 case $TIER in
 '!large') cp "$results/counts" "$BUILD/small.counts" ;;

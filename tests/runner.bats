@@ -26,6 +26,15 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
     [ "${lines[-1]}" = "1 passed, 2 failed" ]
 }
 
+@test "the end of a run names each failed test and its line" {
+    add_test a '' 'seq 100; test -e missing'
+    add_test a '' true
+    add_test b timed true
+    run -1 tests/run.sh cluster
+    [ "${lines[-7]}" = 'failed in tests/cluster/a.bats' ]
+    [[ ${lines[*]: -6:4} == *'not ok 1 a test'*'test -e missing'*'a.bats, line 3'* ]]
+}
+
 @test "make soak gives timed tests no allowance for a busy machine, except under sanitizers" {
     add_test a timed 'echo "timed=${BUSY_MS:-default}" >>busy'
     add_test a '' 'echo "other=${BUSY_MS:-default}" >>busy'
