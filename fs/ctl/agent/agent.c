@@ -90,12 +90,15 @@ static struct agent_action after_monitoring(struct agent *agent)
 }
 
 /* At a boot, the commands may need something that is not up yet. So an agent that has never applied a version repeats a
- * refused one a few times, unless the previous version has shown that the host is ready. */
+ * refused one a few times, unless the previous version has shown that the host is ready. That takes two rollbacks in a
+ * row, because the host may get ready between a failure and its rollback. */
 static void plan_boot_try(struct agent *agent)
 {
-    bool is_ready =
-        agent->round.has_rolled_back && (agent->boot_tries != 0 || agent->config.installs);
+    bool is_ready = agent->round.has_rolled_back && agent->was_ready;
 
+    if (agent->round.reloads_previous) {
+        agent->was_ready = agent->round.has_rolled_back;
+    }
     if (agent->again_ms == 0) {
         return;
     }
@@ -203,7 +206,8 @@ void agent_init(struct agent *agent, const struct agent_config *config)
                             .host.commits = config->commits,
                             .schedule = {.debounce_ms = config->debounce_ms},
                             .again_ms = NEVER_MS,
-                            .probe_ms = NEVER_MS};
+                            .probe_ms = NEVER_MS,
+                            .was_ready = config->installs};
 }
 
 struct agent_action agent_step(struct agent *agent, const struct agent_event *event)

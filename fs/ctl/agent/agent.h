@@ -258,6 +258,8 @@ struct agent {
     uint64_t again_ms; /* when the same version is applied again, after SIGHUP or at a boot */
     uint64_t probe_ms; /* when the next routine probe is due */
     unsigned boot_tries;
+    /* The last rollback has worked. With `installs` it starts as true, so that a bad version fails a service only once. */
+    bool was_ready;
     unsigned canceled_checks; /* in a row */
     int exit_status;
 };

@@ -141,6 +141,28 @@ TEST(a_failed_check_installs_nothing_and_its_rollback_needs_no_reload)
     assert_int_equal(host.agent.report.running_zxid, 3);
 }
 
+TEST(a_service_that_comes_up_just_before_a_rollback_gets_the_version_at_a_boot)
+{
+    for (int installs = 0; installs <= 1; installs++) {
+        struct host host = {.world = {.now_ms = 1}};
+        const char *fails = "prepare await install reload:fails restore previous";
+
+        agent_init(&host.agent, &(struct agent_config){.installs = installs != 0,
+                                                       .has_exec = true,
+                                                       .rolls_back = true,
+                                                       .is_daemon = true,
+                                                       .health_interval_ms = 3600000});
+        change(&host, 1, fails);
+        follow(&host, "reload:fails abort report release wait fetch");
+        follow(&host, fails);
+        follow(&host, "reload abort report release wait fetch");
+        /* This failure follows a rollback that has worked, so it is the fault of the version. */
+        follow(&host, fails);
+        follow(&host, "reload abort report release");
+        assert_int_equal(host.agent.again_ms, NEVER_MS);
+    }
+}
+
 TEST(a_version_that_made_the_host_unhealthy_is_not_tried_after_a_slow_recovery)
 {
     struct host host;
