@@ -157,6 +157,12 @@ teardown()
 @test "without exec, health refuses dying workers, a restart reloads nothing, and a stopped nginx stays stopped" {
     packaged nginx
     at 2 sed -i 's/^exec.*/retry = 2/' $WATCHES/nginx.conf
+    # The probe comes a second after the reload. On a busy machine an old worker could still answer it, so the reload waits.
+    save 2 /etc/systemd/system/nginx.service.d/waits.conf <<'UNIT'
+[Service]
+ExecReload=
+ExecReload=sh -c 'old=$$(pgrep -P $MAINPID); kill -HUP $MAINPID; for w in $$old; do tail -s 0.1 --pid $$w -f /dev/null; done'
+UNIT
     start_nginx
     site two 'working_directory /missing;'
     fails 3 '*health check*' deploy nginx
@@ -179,6 +185,7 @@ teardown()
     save 2 /etc/nginx/nginx.conf <<<edited
     at 2 systemctl reload quorumfs-watch@nginx
     wait_for 20 at 2 grep three /etc/nginx/nginx.conf
+    at 2 rm /etc/systemd/system/nginx.service.d/waits.conf
 }
 
 @test "a fresh clone with a template survives a reboot, an aged history and a reload that fails silently" {

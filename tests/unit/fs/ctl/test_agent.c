@@ -141,6 +141,16 @@ TEST(a_failed_check_installs_nothing_and_its_rollback_needs_no_reload)
     assert_int_equal(host.agent.report.running_zxid, 3);
 }
 
+TEST(the_probe_after_a_reload_gives_the_service_a_second_to_handle_its_signal)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, CHECKED "reload");
+    assert_int_equal(host.action.kind, AGENT_DO_PROBE);
+    assert_int_equal(host.action.at_ms, host.world.now_ms + 1000);
+}
+
 TEST(a_service_that_comes_up_just_before_a_rollback_gets_the_version_at_a_boot)
 {
     for (int installs = 0; installs <= 1; installs++) {
