@@ -20,8 +20,8 @@
 
 #define ROOT_MODE 0755u
 
-/* An origin skips a million indexes for each second since the previous one, or since 1970. So it skips 3,900 inos for each
- * of them. Indexes stay below 2^53, and a mount needs inos below 2^45. */
+/* The index of an origin counts microseconds, so its inos count 3,900 for each second. They cannot count faster: indexes
+ * stay below 2^53, and a mount needs inos below 2^45. */
 #define INDEXES_PER_INO 256u
 
 /* The state row holds a format byte and these fields. Older releases wrote shorter rows. Format 1 ends before
@@ -238,6 +238,16 @@ struct tree_origin tree_origin(struct tree *tree)
     return origin;
 }
 
+/* Returns an ino above those of all earlier ensembles that have kept below that rate. A tree that has outrun it skips the
+ * inos of the time since its last origin. */
+static uint64_t unused_ino(const struct tree *tree, uint64_t index)
+{
+    uint64_t by_time = index / INDEXES_PER_INO;
+
+    return by_time > tree->next_ino ? by_time
+                                    : tree->next_ino + (index - tree->index) / INDEXES_PER_INO;
+}
+
 void tree_set_origin(struct tree *tree, const struct tree_origin *origin)
 {
     const struct lineage *lineage = &origin->lineage;
@@ -245,7 +255,7 @@ void tree_set_origin(struct tree *tree, const struct tree_origin *origin)
     CHECK_OP(origin->index, >, tree->index);
     row_put_numbered(tree, ORIGIN_KEY, origin->index,
                      name_of(lineage->id, lineage->is_known ? sizeof lineage->id : 0));
-    tree->next_ino += (origin->index - tree->index) / INDEXES_PER_INO;
+    tree->next_ino = unused_ino(tree, origin->index);
     tree->index = origin->index;
     tree_state_store(tree);
 }
