@@ -90,15 +90,12 @@ static struct agent_action after_monitoring(struct agent *agent)
 }
 
 /* At a boot, the commands may need something that is not up yet. So an agent that has never applied a version repeats a
- * refused one a few times, unless the previous version has shown that the host is ready. That takes two rollbacks in a
- * row, because the host may get ready between a failure and its rollback. */
+ * refused one a few times, unless the previous version has shown that the host is ready. It must have been ready before the
+ * failure too, because it may get ready between a failure and its rollback. */
 static void plan_boot_try(struct agent *agent)
 {
     bool is_ready = agent->round.has_rolled_back && agent->was_ready;
 
-    if (agent->round.reloads_previous) {
-        agent->was_ready = agent->round.has_rolled_back;
-    }
     if (agent->again_ms == 0) {
         return;
     }
@@ -137,6 +134,9 @@ static struct agent_action after_releasing(struct agent *agent)
         agent->canceled_checks = 0;
         is_complete = true;
         break;
+    }
+    if (agent->round.reloads_previous) {
+        agent->was_ready = agent->round.has_rolled_back;
     }
     if (agent->config.is_once && agent->event.is_stopping) {
         return stop(agent);
