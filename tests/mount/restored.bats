@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# All replicas come back with older copies of their data folders, while mounts and programs live on.
+# The tree returns to an older state, while mounts and programs live on.
 #
 # bats file_tags=large
 
@@ -9,6 +9,14 @@ own_replicas
 
 stop_all() { for i in 1 2; do stop_replica "$i"; done; }
 start_all() { for i in 1 2; do start_replica "$i"; done; }
+
+# enter DIRECTORY: starts a program that stays there. Sets $program to its pid.
+enter()
+{
+    in_background env -C "$1" tail -f /dev/null
+    program=$!
+    wait_for 10 test "/proc/$program/cwd" -ef "$1"
+}
 
 # Copies the data folders, makes changes, and restores the copies, which discards those changes. Leaves the replicas
 # stopped.
@@ -32,11 +40,14 @@ restore_under_a_mount()
     wait_for 10 heard
     if [ "$1" = with_lock ]; then
         exec 9>"$A/lock" && flock 9
+    elif [ "$1" = with_subtree ]; then
+        mkdir "$A/directory"
+        ctl 1 sync
+        mount_with b "unix:$T/1/sock,/directory"
     elif [ "$1" = with_directory ]; then
         mkdir "$A/directory"
-        in_background env -C "$A/directory" tail -f /dev/null
-        program=$!
-        wait_for 10 test "/proc/$program/cwd" -ef "$A/directory"
+        enter "$A/directory"
+        lost_ino=$(stat -c %i "$A/directory")
     else
         in_background keep_open
         wait_for 10 test -e "$T/opened"
@@ -113,12 +124,60 @@ others_are_safe()
     others_are_safe
 }
 
-@test "known fault: after restored data folders, a program in a lost directory gets into a new one" {
+make_directories()
+{
+    wait_for 20 serves 1
+    for i in {1..20}; do
+        ctl 1 create --dir "/new$i"
+    done
+}
+
+# Checks that the new directories work, and that the program in the lost one can neither reach nor change them.
+stays_out()
+{
+    run ! touch "/proc/$program/cwd/stray"
+    sync "$A"
+    stat -c %i "$A/new"{1..20} | grep -x "$lost_ino"
+    touch "$A/new"{1..20}/own
+    run ! rm "/proc/$program/cwd/own"
+    prints 20 sh -c 'find "$A"/new* -type f | wc -l'
+}
+
+@test "restored data folders: a program in a lost directory never gets into a new one" {
     restore_under_a_mount with_directory
     start_all
     goes_on
     mkdir "$A/new"{1..20}
-    find "$A/new"* -maxdepth 0 -samefile "/proc/$program/cwd/." | grep new
+    stays_out
+}
+
+@test "restored data folders: nor into one that another host makes" {
+    OPTIONS='-o inotify=off' restore_under_a_mount with_directory
+    start_all
+    goes_on
+    make_directories
+    stays_out
+}
+
+@test "restored data folders: nor into one that is older than the mount's return" {
+    OPTIONS='-o inotify=off' restore_under_a_mount with_directory
+    kill -STOP "${MOUNT_PIDS[a]}"
+    start_all
+    make_directories
+    kill -CONT "${MOUNT_PIDS[a]}"
+    goes_on
+    stays_out
+}
+
+@test "known fault: after restored data folders, a mount of a lost directory shows a new one" {
+    restore_under_a_mount with_subtree
+    kill -STOP "${MOUNT_PIDS[b]}"
+    start_all
+    make_directories
+    kill -CONT "${MOUNT_PIDS[b]}"
+    wait_for 20 is_figure "$B" restores 1
+    wait_for 20 timeout 5 touch "$B/stray"
+    wait_for 20 compgen -G "$A/new*/stray"
 }
 
 @test "restored data folders: a lost file that is open never becomes another one" {
@@ -127,4 +186,123 @@ others_are_safe()
     goes_on
     make_others
     others_are_safe
+}
+
+# ---- directories that come back ----
+
+DIRECTORIES=(removed replaced)
+
+# are_whole MOUNT...: the directories have their file, and take a new one.
+are_whole()
+{
+    local mount name
+    for mount; do
+        for name in "${DIRECTORIES[@]}"; do
+            prints file ls "$mount/$name" && mkdir "$mount/$name/lock" && rmdir "$mount/$name/lock" || return 1
+        done
+    done
+}
+
+# Saves $T/empty, and then $T/full with the directories. A program stays in each of them, on three kinds of mount.
+save_and_enter()
+{
+    local mount name
+    start_ensemble 1
+    mount_tree a
+    OPTIONS="-o mirror=$T/mirror" mount_tree b
+    OPTIONS='-o inotify=off' mount_tree c
+    ctl 1 snapshot save "$T/empty"
+    for name in "${DIRECTORIES[@]}"; do
+        mkdir "$A/$name"
+        : >"$A/$name/file"
+        for mount in a b c; do
+            sync "$T/$mount"
+            enter "$T/$mount/$name"
+        done
+    done
+    ctl 1 snapshot save "$T/full"
+}
+
+# take_over SNAPSHOT COUNT: restores the snapshot, and waits until the mounts have had so many restores.
+take_over()
+{
+    local mount
+    kill_replica 1
+    rm -r "$T/1/data"
+    "$QUORUMFS_BIN/quorumd" --config "$T/1/conf" --restore "$T/$1" --take-over
+    start_replica 1
+    for mount in a b c; do
+        wait_for 30 is_figure "$T/$mount" restores "$2"
+        wait_for 30 timeout 5 touch "$T/$mount/probe"
+    done
+}
+
+# replace_program SIGNAL PID: makes the mount a start a new program.
+replace_program()
+{
+    local old=${MOUNT_PIDS[a]}
+    kill "-$1" "$2"
+    wait_for 20 has_ended "$old"
+    wait_for 20 is_served a
+}
+
+@test "a restore brings back directories that were removed while programs were in them, also across a reload and a crash" {
+    save_and_enter
+    rm -r "$A/removed" "$A/replaced/file"
+    mkdir "$A/other"
+    mv -T "$A/other" "$A/replaced"
+    sync "$B" "$T/c"
+    replace_program HUP "${HOLDERS[a]}"
+    take_over full 1
+    are_whole "$A" "$B" "$T/c"
+    enter "$A/removed"
+    replace_program HUP "${HOLDERS[a]}"
+    are_whole "$A"
+    prints file ls "/proc/$program/cwd/"
+    replace_program KILL "${MOUNT_PIDS[a]}"
+    are_whole "$A"
+    prints file ls "/proc/$program/cwd/"
+}
+
+@test "a newer snapshot brings back the directories that an older one has taken from their programs" {
+    save_and_enter
+    in_background inotifywait -m -e delete --format %f "$B/removed" >"$T/events" 2>"$T/watching"
+    wait_for 10 grep established "$T/watching"
+    take_over empty 1
+    wait_for 10 grep -x file "$T/events"
+    fails_with 'Stale file handle' touch "/proc/$program/cwd/stray"
+    take_over full 2
+    are_whole "$A" "$B" "$T/c"
+}
+
+@test "a directory works again after it has left the path of a key and returned" {
+    start_ensemble 1
+    mount_tree a
+    mkdir -p "$A/app/dir"
+    : >"$A/app/dir/file"
+    mount_with_key b --path /app
+    enter "$B/dir"
+    mv "$A/app/dir" "$A/away"
+    wait_for 10 test ! -e "$B/dir"
+    wait_for 10 is_figure "$B" replay_waiting 0
+    mv "$A/away" "$A/app/dir"
+    wait_for 10 prints file ls "$B/dir"
+    touch "$B/dir/new"
+}
+
+@test "so does its subdirectory, if the mount has reconnected meanwhile" {
+    start_ensemble 1
+    mount_tree a
+    mkdir -p "$A/app/dir/sub"
+    : >"$A/app/dir/sub/file"
+    mount_with_key b --path /app
+    enter "$B/dir/sub"
+    mv "$A/app/dir" "$A/away"
+    stop_replica 1
+    start_replica 1
+    wait_for 20 timeout 5 touch "$A/probe" "$B/probe"
+    wait_for 10 is_figure "$B" replay_waiting 0
+    mv "$A/away" "$A/app/dir"
+    wait_for 10 prints file ls "$B/dir/sub"
+    touch "$B/dir/sub/new"
 }

@@ -35,11 +35,23 @@ enum remounted {
     REMOUNTED_READ_WRITE,
 };
 
+/* The kernel never revives the inode of a removed directory. But a restore can bring the node back, or give its ino to
+ * another one. A lookup then gets a new generation of the nodeid, for which the kernel replaces its inode. */
+enum dir_fate {
+    DIR_ALIVE,
+    DIR_REMOVED, /* by an injected rmdir, although the node may only have left the subtree of this host's key */
+    DIR_LOST, /* it was missing before or after a restore; its requests get ESTALE */
+};
+
 /* A node that the mount knows, or an additional kinode (kernel inode) of such a node (kinode.c). */
 struct handover_node {
-    uint64_t ino;         /* 0 if the record is free */
-    uint64_t nlookup[2];  /* the kernel's lookup counts, indexed by enum face */
-    uint32_t is_layer;    /* an overlay uses the node as a layer (recognized.h) */
+    uint64_t ino;          /* 0 if the record is free */
+    uint64_t nlookup[2];   /* the kernel's lookup counts, indexed by enum face */
+    uint32_t is_layer : 1; /* an overlay uses the node as a layer (recognized.h) */
+    /* These describe the kernel's inode of a directory, and are 0 while it has none. An older program takes them for
+     * is_layer, which matters only if the mount has overlays. */
+    uint32_t fate : 2; /* enum dir_fate */
+    uint32_t generation : 29;
     uint32_t unpublished; /* the node has unpublished writes */
 };
 

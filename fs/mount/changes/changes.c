@@ -224,6 +224,9 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
         if (inode->attr.azxid == 0) {
             kill_handles(inode);
         }
+        if (inode->predates_restore) {
+            inode_end_dir(inode, DIR_LOST);
+        }
         removed_note(mount, inode);
         inode->moved_mark = mount->change_count;
     }
@@ -406,6 +409,10 @@ void changes_restored(struct mount *mount)
             /* The replica will not confirm that this node still exists, because changes_attached skips inodes that are
              * gone or have no promise. So the node's open files must not be used. */
             kill_handles(inode);
+        }
+        inode->predates_restore = true;
+        if (inode->gone) {
+            inode_end_dir(inode, DIR_LOST);
         }
         next = inode->hh.next;
         inode_unref(mount, inode);

@@ -321,10 +321,11 @@ static bool follow_node(struct injection *injection, const struct inject_op *op)
     return true;
 }
 
-/* True if the operation would create a name that this host has changed since. */
+/* True if the operation would create a name that this host has changed since, or remove a living directory. */
 static bool is_superseded(const struct inject_op *op)
 {
-    return inject_makes_node(op->what.kind) && op->at.parent == INJECT_NOWHERE;
+    return (inject_makes_node(op->what.kind) && op->at.parent == INJECT_NOWHERE) ||
+           inject_is_outdated_rescan(op);
 }
 
 void inject_answered(struct injection *injection, struct inject_op *op, struct inject_result result)

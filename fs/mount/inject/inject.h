@@ -70,6 +70,12 @@ struct inject_op {
     bool changed_here;
 };
 
+/* True if the operation would remove a directory that a restore has brought back. */
+static inline bool inject_is_outdated_rescan(const struct inject_op *op)
+{
+    return op->is_rescan && op->what.kind == INJECT_RMDIR && !op->node->gone;
+}
+
 /* Starts injection. Takes ownership of the control descriptor from injector_start. Fails with ERR_MEMORY. */
 enum err inject_open(struct mount *mount, int control);
 

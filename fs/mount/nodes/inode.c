@@ -168,6 +168,10 @@ static void update_attr(struct mount *mount, struct inode *inode, const Wire__At
         /* The listing of the node's directory now shows another file type. */
         stale_dir(mount, inode_find(mount, attr->parent), false /* attr_only */);
     }
+    if (inode->predates_restore && inode->attr.birth_ns != attr->birth_ns) {
+        inode_end_dir(inode, DIR_LOST);
+    }
+    inode->predates_restore = false;
     if (inode->attr.azxid < attr->azxid) {
         /* The node can reappear. This host's key gives access to one subtree, and the node might have been moved out of
          * that subtree and back in. */
@@ -300,6 +304,8 @@ void inode_forget(struct mount *mount, uint64_t nodeid, uint64_t count)
         CHECK_OP(inode->nlookup[face], >=, count);
         inode->nlookup[face] -= count;
         if (inode->nlookup[face] == 0) {
+            inode->record->fate = DIR_ALIVE;
+            inode->record->generation = 0;
             order_forgotten(mount, nodeid);
         }
     }
@@ -309,6 +315,36 @@ void inode_forget(struct mount *mount, uint64_t nodeid, uint64_t count)
 bool inode_has_lookups(const struct inode *inode)
 {
     return inode->nlookup[FACE_FILE] > 0 || inode->nlookup[FACE_DIR] > 0;
+}
+
+void inode_end_dir(struct inode *inode, enum dir_fate fate)
+{
+    if (inode->nlookup[FACE_DIR] > 0 && inode->record->fate != DIR_LOST) {
+        inode->record->fate = fate & 3u;
+    }
+}
+
+/* The root cannot be replaced, and an alias is fresh anyway. */
+static bool has_generations(uint64_t nodeid)
+{
+    return (nodeid & 1) != 0 && nodeid != ROOT_NODEID && !inode_is_alias(nodeid);
+}
+
+uint32_t inode_offer_generation(struct inode *inode, uint64_t nodeid)
+{
+    if (!has_generations(nodeid)) {
+        return 0;
+    }
+    if (inode->record->fate != DIR_ALIVE && !inode->gone) {
+        inode->record->generation++;
+        inode->record->fate = DIR_ALIVE;
+    }
+    return inode->record->generation;
+}
+
+bool inode_is_lost(const struct inode *inode, uint64_t nodeid)
+{
+    return inode->record->fate == DIR_LOST && has_generations(nodeid);
 }
 
 mode_t inode_type(const Wire__Attr *attr, enum face face)

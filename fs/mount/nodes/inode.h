@@ -47,7 +47,8 @@ struct inode {
     uint32_t refills; /* those of `refs` that refill.c holds; they do not keep the content cached */
     bool promised;    /* the replica has promised to report changes of this node */
     bool gone;        /* removed from the tree */
-    bool awaits_copy; /* removed.c: the file is in mount->removals */
+    bool predates_restore; /* `attr` is older than a restore, so the ino may have a new node */
+    bool awaits_copy;      /* removed.c: the file is in mount->removals */
     /* True if the kernel may have cached pages of the file. Pages of an old version (version.h) do not count, because
      * a change of the file leaves those pages valid. */
     bool pages;
@@ -198,6 +199,15 @@ void inode_add_lookup(struct inode *inode, uint64_t nodeid);
 void inode_forget(struct mount *mount, uint64_t nodeid, uint64_t count);
 
 bool inode_has_lookups(const struct inode *inode);
+
+/* Records the end of the kernel's inode of a directory, if it has one. */
+void inode_end_dir(struct inode *inode, enum dir_fate fate);
+
+/* Returns the generation for an entry with this nodeid. Begins a new one if the directory has come back. */
+uint32_t inode_offer_generation(struct inode *inode, uint64_t nodeid);
+
+/* True if the nodeid stands for a directory of the time before a restore, which may be another one now. */
+bool inode_is_lost(const struct inode *inode, uint64_t nodeid);
 
 /* True if the inode and `face` denote the file DATA_NAME. That file is the file face of a node that is shown as a
  * directory. It has the mode and owner of the directory, and these cannot be set separately. */

@@ -26,6 +26,11 @@ struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face)
 {
     enum face face = FACE_FILE;
     struct inode *inode = inode_of_nodeid(task_mount(req), nodeid, &face);
+    /* Workers still tell the watchers of a lost directory that its files are gone. */
+    if (inode != NULL && inode_is_lost(inode, nodeid) &&
+        !inject_is_worker(task_mount(req), fuse_req_ctx(req)->pid)) {
+        inode = NULL;
+    }
     if (view_has(nodeid)) {
         /* dispatch.c routes a request by its first node. So a node of the view can get here as the second node of a
          * link or rename. */
@@ -180,7 +185,8 @@ void ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t node
 {
     const struct kinode *kinode = kinode_find(inode, nodeid);
     inode_add_lookup(inode, nodeid);
-    *out = (struct fuse_entry_param){.ino = nodeid};
+    *out = (struct fuse_entry_param){.ino = nodeid,
+                                     .generation = inode_offer_generation(inode, nodeid)};
     out->attr_timeout = shown_attr(mount, inode, nodeid, &out->attr);
     shown_withhold_length(mount, inode, nodeid);
     if (kinode != NULL) {

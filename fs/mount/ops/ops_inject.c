@@ -40,7 +40,8 @@ static void fill_entry(fuse_req_t req, struct inode *inode, uint64_t nodeid,
                        struct fuse_entry_param *out)
 {
     struct mount *mount = task_mount(req);
-    *out = (struct fuse_entry_param){.ino = nodeid};
+    *out = (struct fuse_entry_param){.ino = nodeid,
+                                     .generation = inode_offer_generation(inode, nodeid)};
     inode_add_lookup(inode, nodeid);
     fill_stat(mount, inode, nodeid, &out->attr);
     struct inject_op *op = inject_op_of(mount, fuse_req_ctx(req)->pid);
@@ -132,7 +133,7 @@ bool ops_inject_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
                                 &face)) {
         return false;
     }
-    if (node == NULL) {
+    if (node == NULL || (op != NULL && op->node == node && inject_is_outdated_rescan(op))) {
         /* Reply with an error, so that the kernel caches no negative dentry. */
         (void)fuse_reply_err(req, ENOENT);
     } else if (op != NULL && op->kinode != 0 && kinode_find(node, op->kinode) != NULL) {
@@ -216,9 +217,11 @@ static void inject_create(fuse_req_t req, fuse_ino_t parent, const char *name, m
 static void inject_remove(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     const struct inject_op *op = ordered_at(req, parent, name);
-    (void)fuse_reply_err(
-        req,
-        op != NULL && (op->what.kind == INJECT_UNLINK || op->what.kind == INJECT_RMDIR) ? 0 : EIO);
+    bool is_rmdir = op != NULL && op->what.kind == INJECT_RMDIR && !inject_is_outdated_rescan(op);
+    if (is_rmdir) {
+        inode_end_dir(op->node, DIR_REMOVED);
+    }
+    (void)fuse_reply_err(req, is_rmdir || (op != NULL && op->what.kind == INJECT_UNLINK) ? 0 : EIO);
 }
 
 /* `node` may be NULL. */

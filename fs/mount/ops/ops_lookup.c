@@ -99,6 +99,8 @@ static void lookup_done(struct task *task, enum err err, const Wire__Answer *ans
     } else if (err != ERR_OK) {
         task_fail_in_order(task, err);
     } else {
+        /* A node returns unchanged if a directory above it has left the path of this host's key, and come back. */
+        task->inode->gone = false;
         content_take_small(task->mount, task->inode, answer);
         lookup_found(named);
     }
@@ -182,6 +184,7 @@ static void ino_reply(struct task *task)
         return;
     }
     inode_add_lookup(inode, entry.ino);
+    entry.generation = inode_offer_generation(inode, entry.ino);
     entry.attr_timeout = shown_attr(mount, inode, entry.ino, &entry.attr);
     shown_withhold_length(mount, inode, entry.ino);
     if (fuse_reply_entry(task->req, &entry) != 0) {
