@@ -223,14 +223,29 @@ save_and_enter()
     ctl 1 snapshot save "$T/full"
 }
 
+# Removes one directory by rmdir, and the other by a rename over it.
+remove_directories()
+{
+    rm -r "$A/removed" "$A/replaced/file"
+    mkdir "$A/other"
+    mv -T "$A/other" "$A/replaced"
+    sync "$B" "$T/c"
+}
+
+# start_from SNAPSHOT: replaces the replica, which must have ended.
+start_from()
+{
+    rm -r "$T/1/data"
+    "$QUORUMFS_BIN/quorumd" --config "$T/1/conf" --restore "$T/$1" --take-over
+    start_replica 1
+}
+
 # take_over SNAPSHOT COUNT: restores the snapshot, and waits until the mounts have had so many restores.
 take_over()
 {
     local mount
     kill_replica 1
-    rm -r "$T/1/data"
-    "$QUORUMFS_BIN/quorumd" --config "$T/1/conf" --restore "$T/$1" --take-over
-    start_replica 1
+    start_from "$1"
     for mount in a b c; do
         wait_for 30 is_figure "$T/$mount" restores "$2"
         wait_for 30 timeout 5 touch "$T/$mount/probe"
@@ -244,14 +259,12 @@ replace_program()
     kill "-$1" "$2"
     wait_for 20 has_ended "$old"
     wait_for 20 is_served a
+    sync "$A" # returns when the new program has taken over
 }
 
 @test "a restore brings back directories that were removed while programs were in them, also across a reload and a crash" {
     save_and_enter
-    rm -r "$A/removed" "$A/replaced/file"
-    mkdir "$A/other"
-    mv -T "$A/other" "$A/replaced"
-    sync "$B" "$T/c"
+    remove_directories
     replace_program HUP "${HOLDERS[a]}"
     take_over full 1
     are_whole "$A" "$B" "$T/c"
@@ -262,6 +275,16 @@ replace_program()
     replace_program KILL "${MOUNT_PIDS[a]}"
     are_whole "$A"
     prints file ls "/proc/$program/cwd/"
+}
+
+@test "it does so too if the mount's program crashes in the outage, and the next one has never seen them missing" {
+    save_and_enter
+    remove_directories
+    wait_for 10 is_figure "$B" replay_waiting 0
+    kill_replica 1
+    kill -9 "${MOUNT_PIDS[a]}" "${MOUNT_PIDS[b]}"
+    start_from full
+    wait_for 30 are_whole "$A" "$B"
 }
 
 @test "a newer snapshot brings back the directories that an older one has taken from their programs" {

@@ -39,8 +39,8 @@ enum remounted {
  * another one. A lookup then gets a new generation of the nodeid, for which the kernel replaces its inode. */
 enum dir_fate {
     DIR_ALIVE,
-    DIR_REMOVED, /* by an injected rmdir, although the node may only have left the subtree of this host's key */
-    DIR_LOST, /* it was missing before or after a restore; its requests get ESTALE */
+    DIR_REMOVED, /* by an rmdir or a rename, which may be injected for a node that lives on */
+    DIR_LOST,    /* it was missing before or after a restore; its requests get ESTALE */
 };
 
 /* A node that the mount knows, or an additional kinode (kernel inode) of such a node (kinode.c). */

@@ -320,6 +320,7 @@ void lifetime_removed(struct mount *mount, uint64_t ino)
     struct inode *inode = ino != 0 ? inode_find(mount, ino) : NULL;
     if (inode != NULL) {
         removed_note(mount, inode);
+        inode_end_dir(inode, DIR_REMOVED);
         lifetime_drop(mount, inode->owned);
     }
 }

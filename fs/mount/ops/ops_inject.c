@@ -251,6 +251,9 @@ static void inject_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
             note_move(task_mount(req), op->other, &op->to, &op->at);
         }
     }
+    if (op != NULL && op->is_moved && op->what.kind == INJECT_RENAME && op->other != NULL) {
+        inode_end_dir(op->other, DIR_REMOVED);
+    }
     if (op != NULL && op->is_moved && op->kinode == 0) {
         kinodes_note_rename(op->node);
         if (op->other != NULL) {
