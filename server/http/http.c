@@ -23,9 +23,9 @@
 #define CONNECTIONS_EVICTED 64u
 #define CONNECTION_SECONDS  10u /* idle timeout */
 #define CONNECTION_BYTES    32768u
-/* MHD_run blocks the replica. Once a run has lasted this long, requests for slow pages are refused for the rest of the
- * run. */
-#define RUN_NS UINT64_C(10000000)
+/* MHD_run blocks the replica. Once slow pages have taken this long in one run, further ones are refused for the rest of
+ * the run. No other time counts, so a single request gets its page even on an overloaded machine. */
+#define SLOW_PAGES_NS UINT64_C(10000000)
 
 struct http_client {
     int fd;             /* -1: unused, or evicted */
@@ -36,7 +36,7 @@ struct http {
     struct replica *replica;
     struct MHD_Daemon *daemon;
     uv_poll_t poll;
-    uint64_t run_ns;     /* start of the library's current run */
+    uint64_t slow_ns;    /* time that slow pages have taken in the library's current run */
     uv_timer_t timer;    /* the library's next deadline */
     uv_timer_t recorder; /* fires every TIME_SERIES_STEP_MS */
     struct time_series series;
@@ -168,6 +168,18 @@ static enum err refuse(struct answer *answer, unsigned status, const char *why)
     return buffer_printf(&answer->body, "%s\n", why);
 }
 
+static enum err answer_slow_page(struct http *http, const struct page *page,
+                                 struct question *question, struct answer *answer)
+{
+    if (http->slow_ns > SLOW_PAGES_NS) {
+        return refuse(answer, MHD_HTTP_SERVICE_UNAVAILABLE, "busy: try again");
+    }
+    uint64_t begin_ns = uv_hrtime();
+    enum err err = page->answer(question, answer);
+    http->slow_ns += uv_hrtime() - begin_ns;
+    return err;
+}
+
 static enum err find_answer(struct http *http, struct question *question, const char *method,
                             const char *path, struct answer *answer)
 {
@@ -184,9 +196,8 @@ static enum err find_answer(struct http *http, struct question *question, const 
     for (size_t i = 0; i < sizeof(pages) / sizeof(pages[0]); i++) {
         question->rest = rest_of(&pages[i], path);
         if (question->rest != NULL) {
-            bool is_late = pages[i].is_slow && uv_hrtime() - http->run_ns > RUN_NS;
-            return is_late ? refuse(answer, MHD_HTTP_SERVICE_UNAVAILABLE, "busy: try again")
-                           : pages[i].answer(question, answer);
+            return pages[i].is_slow ? answer_slow_page(http, &pages[i], question, answer)
+                                    : pages[i].answer(question, answer);
         }
     }
     return refuse(answer, MHD_HTTP_NOT_FOUND,
@@ -272,7 +283,7 @@ static void run(struct http *http)
 {
     MHD_UNSIGNED_LONG_LONG ms = 0;
 
-    http->run_ns = uv_hrtime();
+    http->slow_ns = 0;
     (void)MHD_run(http->daemon);
     if (MHD_get_timeout(http->daemon, &ms) == MHD_YES) {
         /* With a timeout of 0, libuv would call this repeatedly and starve everything else. */
@@ -326,7 +337,7 @@ void http_accept(void *arg, int fd)
     /* The library closes the descriptor, also on failure. */
     (void)MHD_add_connection(http->daemon, fd, (struct sockaddr *)&address, len);
     /* Start the timer instead of running the library now. A single run then serves all connections that this iteration
-     * accepts. Runs should be few, because each run can take RUN_NS. */
+     * accepts. Runs should be few, because each run can take SLOW_PAGES_NS. */
     uv_timer_start(&http->timer, on_timer, 1, 0);
 }
 

@@ -215,6 +215,18 @@ SCRIPT
     grep " 503" "$T/codes"
 }
 
+# bats test_tags=large
+@test "a replica that waits for a processor still answers a single request for each page" {
+    needs_root
+    # The delay stands for a machine that runs other programs between the replica's steps.
+    in_background strace -p "${PIDS[1]}" -o "$T/calls" -e trace=recvfrom -e inject=recvfrom:delay_exit=50000
+    wait_for 10 grep -q '^TracerPid:.[1-9]' "/proc/${PIDS[1]}/status"
+    for page in /status '/tree?path=/' /histories /hosts; do
+        responds '200 *' "$page"
+    done
+    grep -q 'GET /hosts.*DELAYED' "$T/calls"
+}
+
 @test "a replica runs when the default HTTP port is taken, but a configured port must be free" {
     needs_root
     sed "/^http/d; s|$SHARED/1|$T/own|; /^[23] =/d" "$SHARED/1/conf" >"$T/conf"
