@@ -24,7 +24,7 @@
 #define CONNECTION_SECONDS  10u /* idle timeout */
 #define CONNECTION_BYTES    32768u
 /* MHD_run blocks the replica. Once slow pages have taken this long in one run, further ones are refused for the rest of
- * the run. No other time counts, so a single request gets its page even on an overloaded machine. */
+ * the run. So the first slow page of a run is always answered, even on an overloaded machine. */
 #define SLOW_PAGES_NS UINT64_C(10000000)
 
 struct http_client {

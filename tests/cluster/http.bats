@@ -215,16 +215,19 @@ SCRIPT
     grep " 503" "$T/codes"
 }
 
+# The delay stands for a machine that runs other programs between the replica's steps.
+delayed() { echo "env ASAN_OPTIONS=detect_leaks=0 strace -D -o $T/calls -e trace=recvfrom -e inject=recvfrom:delay_exit=50000"; }
+
 # bats test_tags=large
-@test "a replica that waits for a processor still answers a single request for each page" {
-    needs_root
-    # The delay stands for a machine that runs other programs between the replica's steps.
-    in_background strace -p "${PIDS[1]}" -o "$T/calls" -e trace=recvfrom -e inject=recvfrom:delay_exit=50000
-    wait_for 10 grep -q '^TracerPid:.[1-9]' "/proc/${PIDS[1]}/status"
+@test "a replica that waits for a CPU still answers a single request for each page" {
+    kill_replica 1
+    PREFIX=delayed start_replica 1
+    wait_for 20 responds '200 *' /ready
     for page in /status '/tree?path=/' /histories /hosts; do
         responds '200 *' "$page"
     done
     grep -q 'GET /hosts.*DELAYED' "$T/calls"
+    kill_replica 1
 }
 
 @test "a replica runs when the default HTTP port is taken, but a configured port must be free" {
