@@ -399,13 +399,13 @@ mount_comes()
 }
 
 # is_served NAME: the mount exists and its process runs. The process is checked too, because a dead mount may still be
-# in place before the new program has started.
+# in place before the new program has started. The holder may not even have reaped the old one.
 is_served()
 {
     local pid=${HOLDERS[$1]} command=""
     read -r "MOUNT_PIDS[$1]" <"/proc/$pid/task/$pid/children" || true # `read` fails because the line has no newline
     read -r command <"/proc/${MOUNT_PIDS[$1]:-none}/comm"
-    [ "$command" = quorumfs ] && is_mounted "$1"
+    [ "$command" = quorumfs ] && ! has_ended "${MOUNT_PIDS[$1]}" && is_mounted "$1"
 }
 
 # kill_mount NAME: kills the mount as if its host had died.
