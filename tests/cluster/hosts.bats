@@ -39,7 +39,7 @@ all_list()
     MOUNTS+=(c)
     in_background "$QUORUMFS_BIN/quorumfs" --file "$T/settings" -f 2>"$T/c.log"
     local holder=$!
-    wait_for 20 mountpoint "$T/c"
+    wait_for 20 can_reload "$holder"
     "$QUORUMFS_BIN/quorumfs" --reload "$holder"
     has_mounted_twice() { [ "$(grep -c event=mounted "$T/c.log")" = 2 ]; }
     wait_for 20 has_mounted_twice

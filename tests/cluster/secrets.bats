@@ -144,8 +144,9 @@ fleet()
     echo 'a = own' >db1.values
     kill -HUP "$AGENT"
     wait_for 20 prints 'a own' cat db1/conf
-    reports db1 '.state == "applied"'
     version conf.qtmpl 'a {{ a }}' .qvalues 'a = 1\n[db*]\na = deadly'
+    wait_for 20 gives '.changed_hosts == 2' send --json --dry-run # db1 reports its own value after it has installed it
+    reports db1 '.state == "applied"'
     run -0 send --canary web1,db1 --dry-run
     matches "$output" "*files of 2 of 4 hosts would change*Stage 1 also gets db*, because .qvalues:3 changes 'a' on 2 hosts*"
     fails 3 "*Stage 1 also gets db**No host is healthy with the change of 'a' in .qvalues:3*" send --canary web1,db1 --tolerate 100%
@@ -161,7 +162,8 @@ fleet()
     version conf.qtmpl 'a {{ a }} {{ b }}' .qvalues 'a = 1'
     run -0 send --dry-run
     matches "$output" "*warning: web1 has no value for 'b'*"
-    printf '%s\n' 'a = own' 'b = 2' >web1.values
+    own_values 'a = own' 'b = 2'
+    mv values web1.values # or the agent could report only the first line
     reports web1 '.edited and (.output | test("web1.values"))'
     run -0 send
     matches "$output" '*web1 has new values in its own file*web1 has also installed new values*'

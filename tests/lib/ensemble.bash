@@ -408,6 +408,9 @@ is_served()
     [ "$command" = quorumfs ] && ! has_ended "${MOUNT_PIDS[$1]}" && is_mounted "$1"
 }
 
+# can_reload PID: the holder has received the FUSE device, which happens just after the mount has begun to serve.
+can_reload() { readlink "/proc/$1/fd/"* | grep -x /dev/fuse; }
+
 # kill_mount NAME: kills the mount as if its host had died.
 kill_mount()
 {
