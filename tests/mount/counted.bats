@@ -160,17 +160,19 @@ PYTHON
 # bats test_tags=large
 @test "a save reads /proc no more often if the program has other files open, and a copy still defers it" {
     python "${MOUNT_PIDS[a]}" <<'PYTHON'
-def reads_of_saves():
+def reads_of_save():
     def count():
         return int(read(f'/proc/{ARGS[0]}/io').split()[5])
     before = count()
-    for _ in range(10):
-        write(f'{A}/saved', 'old')
+    write(f'{A}/saved', 'old')
     return count() - before
 
-alone = reads_of_saves()
+def fewest_reads():  # The mount also reads /proc while its helper thread waits for a CPU.
+    return min(reads_of_save() for _ in range(10))
+
+alone = fewest_reads()
 held = [os.open(f'{T}/other{i}', O_WRONLY | O_CREAT) for i in range(200)]
-assert 0 < reads_of_saves() < alone + 1000
+assert 0 < fewest_reads() < alone + 100
 fd = os.open(f'{A}/saved', O_WRONLY | O_TRUNC)
 os.write(fd, b'half')
 os.close(os.dup(fd))

@@ -256,6 +256,7 @@ def follow(path):
     assert zeros == 0, f'{zeros} zeros in {path}'
 for name, length in ('new', 700000), ('truncated', 900000):
     write(f'{A}/{name}', b'x' * length)
+    sync(B)
     os.truncate(f'{B}/{name}', 700000)
     sync(A)
     for _ in range(200):  # The kernel gets the lengths of the first lookups after a truncation.
