@@ -99,6 +99,11 @@ play()
 }
 
 # bats test_tags=large
+@test "a worker keeps the lock although it is held up in execve when its script ends" {
+    play orphan_in_exec
+}
+
+# bats test_tags=large
 @test "a stopped job gets the reason on its standard error, unless the write would block or be unsafe" {
     play notices
 }

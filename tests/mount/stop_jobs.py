@@ -306,6 +306,29 @@ def next_run(world):
     assert stranger.beats() == beats
 
 
+def orphan_in_exec(world):
+    """The worker closes a file of a frozen mount in execve, and /proc does not tell its start time meanwhile."""
+    host = world.host('jobs', 1, PATIENT)
+    frozen = serving_process(world.near)
+    write(f'{T}/job', f'''
+import os, signal, time
+os.mkdir(os.environ['LOCK'])
+worker = os.fork()
+if worker == 0:
+    os.open('{world.near.root}/file', os.O_WRONLY | os.O_CREAT)
+    os.kill({frozen}, signal.SIGSTOP)
+    os.setpgid(0, 0)
+    os.execlp('bash', 'bash', '-c', os.environ['WORK'])
+while open(f'/proc/{{worker}}/statm').read().split()[3] != '0':  # Its new memory has no code yet.
+    time.sleep(0.001)  # poll
+'''.encode())
+    job = Job(host, 'locks/held', f'set -m; {sys.executable} -S {T}/job; sleep 1000')
+    wait_for_log(host, r'event=lock_kept worker=\d+ .*path=\S*/locks/held\n')
+    send(signal.SIGCONT, frozen)
+    job.expect_to_work()
+    assert os.path.exists(f'{host.root}/locks/held')
+
+
 def named_like_lock(world):
     """A script has the name of the lock that it takes by itself. Its caller goes on, so a lock of the caller would stay."""
     host = world.host('jobs', 1, PATIENT)

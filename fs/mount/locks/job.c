@@ -102,11 +102,22 @@ bool job_has_started_after(pid_t pid, uint64_t ms)
     return clock_boottime_ms() >= ms + tick_ms && process_started(pid) * tick_ms > ms;
 }
 
-bool job_has_followed(pid_t pid, pid_t group, uint64_t ms)
+static bool has_followed(uint64_t started, pid_t pid, pid_t group, uint64_t ms)
 {
     uint64_t tick_ms = 1000u / (uint64_t)sysconf(_SC_CLK_TCK);
-    uint64_t started_ms = process_started(pid) * tick_ms;
+    uint64_t started_ms = started * tick_ms;
     return started_ms > ms || (started_ms + tick_ms > ms && pid > group);
+}
+
+bool job_has_followed(pid_t pid, pid_t group, uint64_t ms)
+{
+    return has_followed(process_started(pid), pid, group, ms);
+}
+
+bool job_may_have_followed(pid_t pid, pid_t group, uint64_t ms)
+{
+    uint64_t started = process_started(pid);
+    return started != 0 ? has_followed(started, pid, group, ms) : pid > group;
 }
 
 void job_describe(struct mount *mount, const struct inode *inode, pid_t pid, pid_t group,

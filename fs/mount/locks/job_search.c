@@ -157,7 +157,7 @@ static bool is_new_orphan(const struct job_search *search, struct census_part me
         pid_t parent = process_parent(row->pid); /* 0 if unknown, or in an outer pid namespace */
         bool has_parent =
             parent != 0 && getsid(parent) == row->session && getpgid(parent) != row->group;
-        if ((has_parent || !job_has_followed(row->pid, job->id, since_ms)) &&
+        if ((has_parent || !job_may_have_followed(row->pid, job->id, since_ms)) &&
             !process_has_ended(row->pid)) {
             return false;
         }
