@@ -121,8 +121,9 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     shows '/tree?path=/closed' '.is_readable == false and .children == []'
     shows '/tree?path=/mine' '.data == null'
     start_ctl 1 lock /closed/lock -- sleep 1000
-    wait_for 10 shows /status '.sessions | length > 0'
-    not grep -e closed -e secret "$T/body"
+    wait_for 10 shows /status '.locks | length > 0'
+    # The directory's own name is public, and the list of slow changes may show it.
+    not grep -e /closed/ -e secret "$T/body"
 }
 
 @test "with http_tree = false no page has a name, data or output of the tree" {
