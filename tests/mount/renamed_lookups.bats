@@ -53,7 +53,11 @@ def node_of(mount, name):
         return error.strerror
 
 def keep_looking(name, wanted):
-    while not enough.is_set():
+    # A preempted reader would stay in the instant that docs/using/installing.md, "Kernels", names.
+    may_fail([EPERM], os.sched_setscheduler, 0, os.SCHED_FIFO, os.sched_param(1))
+    for _ in range(1000):  # On Linux 5.10, such readers can keep the directory's lock from a writer until they stop.
+        if enough.is_set():
+            return
         if (found := node_of(B, name)) != wanted:
             wrong.append((make.__name__, move.__name__, old, new, name, found))
 
@@ -61,7 +65,7 @@ def rename_twice(old, new):
     os.rename(old, 't')
     os.rename('t', new)
 
-# Two processors could meet in the instant that docs/using/installing.md, "Kernels", names.
+# Two CPUs could meet in that instant too.
 os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
 for_workers(os.sched_setaffinity, os.sched_getaffinity(0))
 tops, wrong = {mount: os.open(mount, O_RDONLY) for mount in (A, B)}, []
