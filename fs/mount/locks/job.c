@@ -117,7 +117,7 @@ bool job_has_followed(pid_t pid, pid_t group, uint64_t ms)
 bool job_may_have_followed(pid_t pid, pid_t group, uint64_t ms)
 {
     uint64_t started = process_started(pid);
-    return started != 0 ? has_followed(started, pid, group, ms) : pid > group;
+    return started != 0 ? has_followed(started, pid, group, ms) : process_parent(pid) != 0;
 }
 
 void job_describe(struct mount *mount, const struct inode *inode, pid_t pid, pid_t group,

@@ -52,7 +52,8 @@ bool job_has_started_after(pid_t pid, uint64_t ms);
  * times, the order of their numbers decides. */
 bool job_has_followed(pid_t pid, pid_t group, uint64_t ms);
 
-/* Like job_has_followed, but the numbers also decide if the start time is unknown, as while a process is in execve(2). */
+/* Like job_has_followed, but also true if /proc shows the parent of the process and not its start time, as during execve(2).
+ * False if /proc hides the process. */
 bool job_may_have_followed(pid_t pid, pid_t group, uint64_t ms);
 
 /* Writes `pid=PID job=GROUP path=PATH` for the log. A long path loses its beginning. */
