@@ -37,6 +37,10 @@ export CASES=lost_writes.py
     play refused_allocation
 }
 
+@test "a refused reservation of space is no loss, so its job succeeds and its file can be rotated" {
+    play refused_reservation
+}
+
 @test "a handled signal does not fail a first write that waits for the leader" {
     play signal_in_outage
 }

@@ -182,6 +182,14 @@ def refused_allocation(world):
     assert newest(world, 'f') == b'old'
 
 
+def refused_reservation(world):
+    host = enter(world)
+    script = 'echo whole >f; : >log; ! fallocate -n -l 1G f && ! fallocate -n -l 1G log'
+    assert start(host, f"{LOCK} lock -- sh -c '{script}'", stderr=subprocess.DEVNULL).wait(PATIENCE) == 0
+    os.rename('log', 'log.1')
+    assert newest(world, 'f') == b'whole\n'
+
+
 def signal_in_outage(world):
     host = enter(world)
     writer = start(host, python('import ctypes, signal', 'fd = os.open("f", os.O_WRONLY | os.O_CREAT)', tell('opened'), await_word('down'),

@@ -431,11 +431,17 @@ static void allocate_within_quota(struct task *task)
                  quota_may_be_full(task->mount, task->inode, allocate->to) ? ERR_QUOTA : ERR_OK);
 }
 
-/* A program that gives up before it has written anything must not empty the file. */
+/* A program that gives up before it has written anything must not empty the file. Apart from that, a refused reservation
+ * loses nothing, because it would have changed neither the data nor the length. */
 static void allocate_failing(struct task *task, enum err err)
 {
-    note_refusal(task, err);
-    if (task->handle->unsent == UNSENT_TRUNCATION) {
+    const struct allocate_task *allocate = (void *)task;
+    bool has_only_emptied = task->handle->unsent == UNSENT_TRUNCATION;
+
+    if (has_only_emptied || allocate->mode != FALLOC_FL_KEEP_SIZE) {
+        note_refusal(task, err);
+    }
+    if (has_only_emptied) {
         publish_refuse_length(task->handle, err);
     }
 }
