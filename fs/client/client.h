@@ -71,6 +71,7 @@ struct client_options {
      * client. */
     const char *host;
     const char *mount_options; /* see ClientHello; or NULL. The string must outlive the client. */
+    bool is_command;           /* see ClientHello */
     /* Pre-shared key for encryption and mutual authentication, or NULL. The client copies the key. */
     const struct tls_psk *key;
     /* If not NULL, the client reads this file when a replica refuses the key, and takes a new secret from it. The string

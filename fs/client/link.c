@@ -38,8 +38,9 @@ static void on_connected(void *arg)
         .health = true, .takes_pieces = !stream_is_unix(link->stream),
         .small_data = options->promises, .host = wire_text(host),
         .mount_options = wire_text(options->mount_options != NULL ? options->mount_options : ""),
-        .takes_stale = options->promises || options->is_backup, .is_backup = options->is_backup,
-        .zxid_seen = link->client->zxid_seen, .errors = wire_bytes(err_numbers, err_count),
+        .is_command = options->is_command, .takes_stale = options->promises || options->is_backup,
+        .is_backup = options->is_backup, .zxid_seen = link->client->zxid_seen,
+        .errors = wire_bytes(err_numbers, err_count),
         .name_bytes_max = options->promises ? NAME_BYTES_SHOWN : NAME_BYTES_MAX);
     link_send(link, TO_REPLICA(HELLO, hello, hello));
 }

@@ -76,6 +76,7 @@ struct client {
     bool is_unconfirmed;     /* a touch of its session is overdue, so the session might expire */
     bool is_drained;         /* the client was asked to move before a planned stop */
     bool was_full;           /* the network layer has stopped reading from the client */
+    bool is_command;         /* see ClientHello */
     struct client_name name; /* for display */
     char version[VERSION_BYTES];             /* of its program; "": unknown */
     char mount_options[MOUNT_OPTIONS_BYTES]; /* see ClientHello; "": unknown */

@@ -156,7 +156,7 @@ void host_records_free(struct host_records *records)
     free(records);
 }
 
-/* Call this before a new record gets its seen_ms. One mount or agent makes a host that is expected to stay. */
+/* Call this before a new record gets its seen_ms. One mount, agent or service makes a host that is expected to stay. */
 static void note_use(struct host_record *record, bool is_command)
 {
     record->commands_only = is_command && (record->commands_only || record->seen_ms == 0);
@@ -272,8 +272,7 @@ void host_records_count(struct replica *replica, struct client *client, enum hos
     link->host = record_of(replica->host_records, &id);
     link->role = role;
     if (link->host != NULL) {
-        /* ZooKeeper's clients send no version. */
-        note_use(link->host, role == HOST_OTHER && id.version[0] != '\0');
+        note_use(link->host, client->is_command);
     }
     if (link->host != NULL && role == HOST_MOUNT) {
         sum_mirrors(link->host); /* The host might have come back without a mirror. */

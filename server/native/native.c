@@ -124,6 +124,7 @@ static enum err take_hello(struct replica *replica, struct client *client,
     take_name(&hello->program, client->name.program, sizeof client->name.program);
     take_name(&hello->release, client->version, sizeof client->version);
     take_name(&hello->mount_options, client->mount_options, sizeof client->mount_options);
+    client->is_command = hello->is_command;
     native->takes_stale = hello->takes_stale;
     native->is_backup = hello->is_backup;
     native->zxid_seen = hello->zxid_seen;

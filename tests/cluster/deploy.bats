@@ -78,7 +78,7 @@ has the version of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
 @test "a deploy that times out is undone, and names the host that is not back" {
     two_hosts
     : >"$T/web2.slow"
-    fails 4 '*web2 has not answered*Rolled back*Not all hosts are healthy*web2 has not answered, and last ran zxid*' deploy v2 -w 4
+    fails 4 '*web2 has not finished in time*Rolled back*Not all hosts are healthy*web2 has not finished in time, and last ran zxid*web2 has not finished in time in stage 1/1' deploy v2 -w 4
     prints v1 q get /config/app/conf
     is_unpinned
 }

@@ -26,7 +26,7 @@ begin_rollback()
     installed web1 v1 v2
     prints v2 q get /config/app/conf
     rm "$T/web2.slow"
-    ends_with 143 v2 '*rolling back 1 host; 1 up to stage*Rolled back*2 hosts run zxid *. That zxid has the previous version.*'
+    ends_with 143 v2 '*rolling back 1 host now, and 1 in later steps*Rolled back*2 hosts run zxid *. That zxid has the previous version.*'
     installed web1 v1 v2 v1
     installed web2 v1 v2 v1
     [ ! "$T/web2" -nt "$T/web1" ]
@@ -181,4 +181,16 @@ begin_rollback()
     remote --key "$T/ci.key" deploy "$T/new" /config/app
     wait_for 20 prints '* ci *idle since*' q hosts
     gives 'all(.hosts[]; .away_since_ns == null)' q --json hosts
+}
+
+@test "a host is away after its service under run or elect has ended, but idle after a job under lock" {
+    local command
+    for command in run elect lock; do
+        q key add "$command" --output "$T/$command.key"
+    done
+    remote --key "$T/run.key" run --register /member=1 -- true
+    remote --key "$T/elect.key" elect /leader -- true
+    remote --key "$T/lock.key" lock /job -- true
+    wait_for 20 gives '[.hosts[] | select(.away_since_ns != null).key] | sort == ["elect", "run"]' q --json hosts
+    wait_for 20 gives '[.hosts[] | select(.idle_since_ns != null).key] == ["lock"]' q --json hosts
 }

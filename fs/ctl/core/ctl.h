@@ -135,6 +135,7 @@ struct command {
     int arguments_max;
     bool follows_link;    /* a symbolic link at the end of the path stands for its target */
     bool is_lasting;      /* it runs for long, so it must outlive the replica of its host */
+    bool is_service;      /* it is meant to run all the time, so its host is away without it */
     enum ctl_exit failed; /* exit code on failure; 0 means CTL_FAILED */
     enum ctl_exit (*run)(struct ctl *ctl);
 };

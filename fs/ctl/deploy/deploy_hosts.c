@@ -22,7 +22,7 @@ static const struct {
     [STANDING_REFUSED] = {"refused", "has failed"},
     [STANDING_UNHEALTHY] = {"unhealthy", "is unhealthy"},
     [STANDING_LOST] = {"lost", "has gone offline"},
-    [STANDING_SLOW] = {"slow", "has not answered"},
+    [STANDING_SLOW] = {"slow", "has not finished in time"},
     [STANDING_SHALLOW] = {"shallow", "watches without -r, so it does not see the change"},
     [STANDING_HELD] = {"held", "is held back by another pin"},
 };

@@ -162,5 +162,6 @@ const struct command command_elect = {
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,
     .is_lasting = true,
+    .is_service = true,
     .run = run,
 };

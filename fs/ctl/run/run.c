@@ -180,5 +180,6 @@ const struct command command_run = {
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,
     .is_lasting = true,
+    .is_service = true,
     .run = run,
 };
