@@ -110,7 +110,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     own conf -m 600
     own other
     configure 'check = touch ran'
-    prints "*replace $T/etc/conf; the host's own; mode 600 -> 644*create *leave   $T/etc/other*" \
+    prints "*replace $T/etc/conf; the host's own; mode 600 -> 644; 'permissions = host' would keep the host's*create *leave   $T/etc/other*" \
         quorumctl watch --file watch.conf --dry-run
     gives '.files | length == 6' quorumctl --json watch --file watch.conf --dry-run
     prints '' find . -name state -o -name ran -o -path ./etc/dropped

@@ -139,9 +139,10 @@ bool status_set_trouble(struct status *status, const struct agent *agent,
         log_health(context, &now);
     }
     if (now.edited && !status->trouble.edited) {
-        context_log(context, LOG_LEVEL_WARN,
-                    "edited on this host, until the next change or reload of the agent: %s",
-                    (const char *)edited->data);
+        context_log(
+            context, LOG_LEVEL_WARN,
+            "edited on this host, until the next change, or a reload or restart of the agent: %s",
+            (const char *)edited->data);
     }
     status->trouble = now;
     if (has_trouble(&now) && context->has_history && context->ctl->feature_level < FEATURE_HEALTH) {

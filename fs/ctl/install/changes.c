@@ -15,6 +15,7 @@
 #include "fs/ctl/install/replace.h"
 
 #define DIFFERENCE_BYTES 128u
+#define PERMISSIONS_HINT "; 'permissions = host' would keep the host's"
 
 struct listing {
     const struct incoming *incoming;
@@ -437,6 +438,15 @@ static bool log_copy(const struct incoming *incoming, const struct manifest_entr
                                   entry->path, what, saved, entry->path));
 }
 
+/* True if the entry puts the tree's permissions in the place of the host's own. */
+static bool overrides_permissions(const struct incoming *incoming,
+                                  const struct manifest_entry *entry)
+{
+    return !incoming->rules->keeps_permissions && entry->after.type != 0 &&
+           entry->ownership != OWNED_BY_HOST &&
+           (entry->takeover.type != 0 || changes_origin(incoming, entry) == ORIGIN_EDIT);
+}
+
 bool changes_log(const struct incoming *incoming, const struct manifest_entry *entry, uint64_t copy,
                  struct buffer *out)
 {
@@ -452,15 +462,13 @@ bool changes_log(const struct incoming *incoming, const struct manifest_entry *e
     if (entry->ownership == OWNED_BY_HOST) {
         return ADD_LINE(out, "restored the host's own %s%s", incoming->root, entry->path);
     }
-    if (incoming->rules->keeps_permissions ||
-        (entry->takeover.type == 0 && origin != ORIGIN_EDIT)) {
+    if (!overrides_permissions(incoming, entry)) {
         return true;
     }
     return compare(incoming, entry, &difference) &&
-           (!difference.exposes || ADD_LINE(out,
-                                            "warning: %s%s gets the permissions of the tree%s; "
-                                            "'permissions = host' would keep the host's",
-                                            incoming->root, entry->path, difference.text));
+           (!difference.exposes ||
+            ADD_LINE(out, "warning: %s%s gets the permissions of the tree%s" PERMISSIONS_HINT,
+                     incoming->root, entry->path, difference.text));
 }
 
 static const char *name_action(const struct manifest_entry *entry)
@@ -494,9 +502,13 @@ static bool show_entry(const struct incoming *incoming, const struct manifest_en
         return ADD_LINE(out, "%-7s %s%s%s; the check decides", "render", incoming->root,
                         entry->path, origin);
     }
-    return compare(incoming, entry, &difference) &&
-           ADD_LINE(out, "%-7s %s%s%s%s", name_action(entry), incoming->root, entry->path,
-                    files_are_same(entry->before, entry->after) ? "" : origin, difference.text);
+    if (!compare(incoming, entry, &difference)) {
+        return false;
+    }
+    bool warns = difference.exposes && overrides_permissions(incoming, entry);
+    return ADD_LINE(out, "%-7s %s%s%s%s%s", name_action(entry), incoming->root, entry->path,
+                    files_are_same(entry->before, entry->after) ? "" : origin, difference.text,
+                    warns ? PERMISSIONS_HINT : "");
 }
 
 static enum walk_step show_unlisted(void *arg, const char *path, const struct stat *status)
