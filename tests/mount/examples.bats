@@ -63,6 +63,11 @@ kill_tree()
     [ "$(tail -n 1 "$T/ran")" = 2026-01-01T03:03Z ]
 }
 
+@test "cron-once: it finds the archive's quorumctl with the PATH of cron" {
+    prints ran unshare --mount sh -ec 'mount --bind "$QUORUMFS_BIN" /usr/local/bin; exec env -i PATH=/usr/bin:/bin "$@"' - \
+        "$(command -v cron-once.sh)" "$A/job" echo ran
+}
+
 @test "rolling-restart: N hosts restart at once, and none follows a host that does not come up" {
     mkdir "$A/restart"
     wait_for 5 test -d "$B/restart"

@@ -93,7 +93,7 @@ const struct command command_lock = {
             "  -s, --shared           allow other shared holders at the same time\n"
             "  -n, --slots N          act as a semaphore with up to N holders; the semaphore\n"
             "                         is independent of the node's flock\n"
-            "  -w, --wait TIME        give up after this time\n"
+            "  -w, --wait TIME        give up if the lock is not free in this time\n"
             "      --nowait           give up immediately\n"
             "      --session-timeout TIME\n"
             "                         how long a disconnected host keeps the lock\n"
