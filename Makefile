@@ -174,6 +174,11 @@ compat-folder: ## make this feature level's data directory for tests/cluster/com
 	@$(parallel) all $(BUILD)/tests/cluster/free_ports
 	@tests/cluster/compat/make.sh
 
+screenshot: ## make the manual's picture of the status page, with a demo of its own (PORT=2181)
+	@packaging/deps.sh test
+	@$(parallel) all
+	@tests/screenshot.py docs/using/status-page.png
+
 clean: ## remove all build directories
 	rm -rf build
 
@@ -183,4 +188,4 @@ include packaging/make/rules.mk packaging/make/static.mk packaging/make/packages
 .SECONDARY:
 .SUFFIXES:
 .PHONY: all everything deps unit-programs objects fuzzers up down test check unit sim sim-fleet sim-jobs sim-teeth mount-tests cluster-tests \
-	mixed-tests soak soak-faults soak-promises soak-stalls coverage format tidy analyze bench fuzz compat-folder help clean FORCE
+	mixed-tests soak soak-faults soak-promises soak-stalls coverage format tidy analyze bench fuzz compat-folder screenshot help clean FORCE

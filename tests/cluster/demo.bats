@@ -163,6 +163,14 @@ first_examples_hold()
 # `make test` runs only the main cases above.
 # bats file_tags=large
 
+@test "make screenshot pictures a deploy on a demo of its own, and leaves nothing behind" {
+    mkdir "$T/temporary"
+    TMPDIR=$T/temporary timeout 400 "$BATS_TEST_DIRNAME/../screenshot.py" "$T/page.png" 3>&- 8>&-
+    prints PNG dd if="$T/page.png" bs=1 skip=1 count=3 status=none
+    prints '' find "$T/temporary" -name quorumd.conf
+    not pgrep -f "$T/temporary.*/sock"
+}
+
 @test "make down stops a demo that was started with RUN" {
     mkdir -p "$T/clone/build"
     cp -r "$BATS_TEST_DIRNAME"/../../{Makefile,packaging} "$T/clone"

@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""page_deploy.py URL FOLDER PID: checks in Chromium what the status page shows of the deploy PID of page.bats.
-
-If SHOTS names a folder, the picture of docs/using/monitoring.md is saved there.
-"""
+"""page_deploy.py URL FOLDER PID: checks in Chromium what the status page shows of the deploy PID of page.bats."""
 import os
 import signal
 import sys
@@ -17,8 +14,6 @@ with Browser(f'{FOLDER}/chromium') as page:
     page.text('#deploys', r'Deploying /config/nginx . stage 1 of 3, baking, .* left\s+2 applied, 6 held back')
     page.text('#deploys', f'Started by .*pid {DEPLOY}: keep <title> short')
     page.text('#state', 'works')
-    if 'SHOTS' in os.environ:
-        page.screenshot(f'{os.environ["SHOTS"]}/status-page.png', 1000, height=560)
     open(f'{FOLDER}/sick', 'w').close()
     page.text('#refusals', 'db.*1 is unhealthy with /config/nginx')
     assert '\u202e' not in page.text('body', 'unhealthy')
