@@ -2,12 +2,14 @@
 """stop_jobs.py PLAIN_LOCK GUARDED_LOCK PLAIN_PIDS GUARDED_PIDS: the measurements of stop_jobs.sh."""
 import ctypes
 import os
+import signal
 import statistics
 import sys
 import time
 
 ROUNDS, ROUND_S = int(os.environ.get('ROUNDS', 10)), float(os.environ.get('ROUND', 0.5))
 IDLE_S = 5
+CROWDS = [int(count) for count in os.environ.get('CROWDS', '2000 20000').split()]
 
 
 def rate(lock):
@@ -27,11 +29,33 @@ def cpu_s(pids):
     return total
 
 
+def idle_cpu_ms_per_s() -> list[float]:
+    time.sleep(1)  # duration: the timers of the last locks end
+    before = [cpu_s(pids) for pids in processes]
+    time.sleep(IDLE_S)  # duration
+    return [(cpu_s(pids) - used_s) / IDLE_S * 1e3 for pids, used_s in zip(processes, before)]
+
+
+def held_cpu_ms_per_s(crowd: int) -> list[float]:
+    """Holds both locks among this many sleeping processes, which are no part of the job."""
+    sleepers = [os.posix_spawnp('sleep', ['sleep', '1000'], {}, setsid=True) for _ in range(crowd)]
+    try:
+        for lock in locks:
+            os.mkdir(lock)
+        used = idle_cpu_ms_per_s()
+        for lock in locks:
+            os.rmdir(lock)
+        return used
+    finally:
+        for pid in sleepers:
+            os.kill(pid, signal.SIGKILL)
+            os.waitpid(pid, 0)
+
+
 locks, processes = sys.argv[1:3], sys.argv[3:5]
 rates = [statistics.median(column) for column in zip(*([rate(lock) for lock in locks] for _ in range(ROUNDS)))]
-time.sleep(1)  # duration: the timers of the last locks end
-before = [cpu_s(pids) for pids in processes]
-time.sleep(IDLE_S)  # duration
-for name, per_s, pids, used_s in zip(('without stop_jobs', 'with stop_jobs'), rates, processes, before):
-    print(f'  {name:<18} {per_s:6.0f} locks/s ({100 * per_s / rates[0]:3.0f} %), '
-          f'idle cpu {(cpu_s(pids) - used_s) / IDLE_S * 1e3:.2f} ms/s')
+for name, per_s, used in zip(('without stop_jobs', 'with stop_jobs'), rates, idle_cpu_ms_per_s()):
+    print(f'  {name:<18} {per_s:6.0f} locks/s ({100 * per_s / rates[0]:3.0f} %), idle cpu {used:.2f} ms/s')
+for crowd in CROWDS:
+    plain, guarded = held_cpu_ms_per_s(crowd)
+    print(f'  a held lock among {crowd} processes: cpu {plain:.2f} ms/s without stop_jobs, {guarded:.2f} with it')

@@ -2,9 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Measures what the mount option stop_jobs costs: the rate of `mkdir` locks that one program takes and removes, and the
-# CPU time of a mount that holds no lock. Two mounts of three replicas take turns, one of them with the option. Needs root.
+# CPU time of a mount that holds no lock, or one among many processes. Two mounts of three replicas take turns, one of
+# them with the option. Needs root.
 #
-# Defaults: ROUNDS=10, ROUND=0.5 (seconds).
+# Defaults: ROUNDS=10, ROUND=0.5 (seconds), CROWDS='2000 20000' (processes).
 set -eu
 
 cd "$(dirname "$0")/../.."
