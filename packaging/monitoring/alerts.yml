@@ -216,7 +216,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: For two hours, hosts that watched {{ $labels.path }} have been offline
-          description: They get no changes. Start their agents, or remove hosts that are gone with `quorumctl key rm`.
+          description: They get no changes. Start their agents, or remove hosts that are gone with `quorumctl rollout forget`.
       - alert: QuorumfsDeployAbandoned
         expr: max by (job, namespace, ensemble, path) (quorumfs_deploy_abandoned) > 0
         labels: {severity: warning}

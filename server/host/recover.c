@@ -622,7 +622,8 @@ void recover_describe_take_over(const struct lineage *lineage, struct buffer *te
         text,
         "Warning: running mounts and agents of the lineage %016" PRIx64 "%016" PRIx64 "\n"
         "will follow this ensemble as soon as it starts, and\n"
-        "agents will install its older state on their hosts. All locks are lost.\n"
+        "agents will install its older state on their hosts. Newer locks are lost, and\n"
+        "those of dead hosts stay until their session timeout.\n"
         "Permanently stop the replicas of the previous ensemble.\n"
         "Hosts that were started after a restore or recovery without --take-over have\n"
         "another lineage, and will refuse this ensemble. To let them follow, run quorumd\n"

@@ -130,7 +130,7 @@ tests:
         alertname: QuorumfsHostAway
         exp_alerts:
           - exp_labels: {severity: warning, path: /config}
-            exp_annotations: {summary: 'For two hours, hosts that watched /config have been offline', description: 'They get no changes. Start their agents, or remove hosts that are gone with `quorumctl key rm`.'}
+            exp_annotations: {summary: 'For two hours, hosts that watched /config have been offline', description: 'They get no changes. Start their agents, or remove hosts that are gone with `quorumctl rollout forget`.'}
   - name: a pin is forgotten
     interval: 10s
     input_series:
