@@ -56,6 +56,7 @@ ensemble_teardown()
     if [ -z "${BATS_TEST_COMPLETED:-}" ]; then
         tail -n 5 "$T"/[0-9]*/log "$T"/*.log 2>/dev/null || true
     fi
+    signal_ours CONT "${MOUNT_PIDS[@]}" # A failed test can leave a mount frozen, and umount would wait for it.
     if [ ${#MOUNTS[@]} -ne 0 ]; then
         umount "${MOUNTS[@]/#/$T/}" 2>/dev/null || umount -l "${MOUNTS[@]/#/$T/}" 2>/dev/null || true
     fi
