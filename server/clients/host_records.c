@@ -272,7 +272,7 @@ void host_records_count(struct replica *replica, struct client *client, enum hos
     link->host = record_of(replica->host_records, &id);
     link->role = role;
     if (link->host != NULL) {
-        note_use(link->host, client->is_command);
+        note_use(link->host, role == HOST_OTHER && client->is_command);
     }
     if (link->host != NULL && role == HOST_MOUNT) {
         sum_mirrors(link->host); /* The host might have come back without a mirror. */

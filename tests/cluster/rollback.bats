@@ -191,6 +191,7 @@ begin_rollback()
     remote --key "$T/run.key" run --register /member=1 -- true
     remote --key "$T/elect.key" elect /leader -- true
     remote --key "$T/lock.key" lock /job -- true
+    run -1 remote --key "$T/lock.key" elect /leader # only looks
     wait_for 20 gives '[.hosts[] | select(.away_since_ns != null).key] | sort == ["elect", "run"]' q --json hosts
     wait_for 20 gives '[.hosts[] | select(.idle_since_ns != null).key] == ["lock"]' q --json hosts
 }

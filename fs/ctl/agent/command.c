@@ -180,6 +180,5 @@ const struct command command_watch = {
     .many = {WATCH_EXCLUDE},
     .arguments_max = 1,
     .is_lasting = true,
-    .is_service = true,
     .run = run,
 };

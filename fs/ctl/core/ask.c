@@ -44,7 +44,7 @@ bool ctl_client_new(struct ctl *ctl, const struct client_options *given, struct 
     options.servers = ctl->servers;
     options.relay = ctl->relay;
     options.program = "quorumctl";
-    options.is_command = !ctl->command->is_service;
+    options.is_command = !ctl->is_meant_to_stay;
     options.members = failover_members(ctl, &roster);
     enum err err = client_new(&ctl->loop, &options, out, &error);
     buffer_done(&roster);

@@ -81,8 +81,9 @@ struct ctl {
     const char *list[CTL_LIST_MAX + 1];
     char list_letters[CTL_LIST_MAX]; /* the option of each value */
     size_t list_count;
-    bool dashes;       /* the remaining arguments came after "--" */
-    const char *mount; /* the value of --mount */
+    bool dashes;           /* the remaining arguments came after "--" */
+    const char *mount;     /* the value of --mount */
+    bool is_meant_to_stay; /* without the command, its host counts as away */
     /* Set when the command must stop, for example after a signal. ctl_ask then cancels its request and returns
      * ERR_CANCELED, unless the request has already succeeded or failed. */
     bool interrupted;
@@ -135,7 +136,6 @@ struct command {
     int arguments_max;
     bool follows_link;    /* a symbolic link at the end of the path stands for its target */
     bool is_lasting;      /* it runs for long, so it must outlive the replica of its host */
-    bool is_service;      /* it is meant to run all the time, so its host is away without it */
     enum ctl_exit failed; /* exit code on failure; 0 means CTL_FAILED */
     enum ctl_exit (*run)(struct ctl *ctl);
 };

@@ -122,6 +122,7 @@ static enum ctl_exit run(struct ctl *ctl)
     if (ctl->argc > 1 && !ctl->dashes) {
         return ctl_usage(ctl, "put -- before the program");
     }
+    ctl->is_meant_to_stay = ctl->argc > 1;
     enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
     if (err != ERR_OK) {
         return ctl_fail(ctl, ctl->argv[0], err);
@@ -162,6 +163,5 @@ const struct command command_elect = {
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,
     .is_lasting = true,
-    .is_service = true,
     .run = run,
 };

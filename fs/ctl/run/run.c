@@ -139,6 +139,7 @@ static enum ctl_exit run(struct ctl *ctl)
     if (!ctl->dashes || ctl->argc < 1) {
         return ctl_usage(ctl, "missing program after --");
     }
+    ctl->is_meant_to_stay = true;
     for (size_t i = 0; code == CTL_OK && i < ctl->list_count; i++) {
         /* The ephemeral node of a dead host remains until the host's session times out. So wait for one session timeout
          * for the path to become free. */
@@ -180,6 +181,5 @@ const struct command command_run = {
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,
     .is_lasting = true,
-    .is_service = true,
     .run = run,
 };
