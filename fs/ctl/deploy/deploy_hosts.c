@@ -147,6 +147,15 @@ void deploy_print_exceptions(struct deploy *deploy)
     }
 }
 
+/* A few services may stop without failing a stage, so a failed host of the same weight explains more. */
+static bool is_worse(const struct fleet_host *host, const struct fleet_host *other)
+{
+    if (weight_of(host) != weight_of(other)) {
+        return weight_of(host) < weight_of(other);
+    }
+    return host->standing >= STANDING_REFUSED && other->standing == STANDING_STOPPED;
+}
+
 /* Returns NULL if no reached host is an exception. */
 static const struct fleet_host *find_worst(const struct fleet *fleet)
 {
@@ -154,8 +163,7 @@ static const struct fleet_host *find_worst(const struct fleet *fleet)
 
     for (const struct fleet_host *host = fleet->hosts; host < fleet->hosts + fleet->host_count;
          host++) {
-        if (host->standing > STANDING_HEALTHY &&
-            (worst == NULL || weight_of(host) < weight_of(worst))) {
+        if (host->standing > STANDING_HEALTHY && (worst == NULL || is_worse(host, worst))) {
             worst = host;
         }
     }
