@@ -20,8 +20,7 @@ def until(word):
 
 @contextlib.contextmanager
 def full_disk(world):
-    with world.full_disk():
-        wait_until(lambda: error_of(write, f'{world.near.root}/probe', b'x') == errno.ENOSPC, 'the disk is full')
+    with world.known_full_disk(f'{world.near.root}/probe'):
         yield
     wait_until(lambda: error_of(write, f'{world.near.root}/probe', b'x') == 0, 'the disk has room')
 

@@ -14,7 +14,6 @@ DATA_SCRIPT_TROUBLES='cut full_quota' names the troubles; DATA_SCRIPTS says how 
 """
 import collections
 import contextlib
-import errno
 import itertools
 import os
 import re
@@ -97,8 +96,7 @@ class Script:
 
 @contextlib.contextmanager
 def full_disk(world, hosts, path):
-    with world.full_disk():
-        wait_until(lambda: error_of(write, f'{world.near.root}/{path}/probe', b'x') == errno.ENOSPC, 'the disks are full')
+    with world.known_full_disk(f'{world.near.root}/{path}/probe'):
         wait_until(lambda: all(os.statvfs(host.root).f_bavail == 0 for host in hosts), 'the followers know that')
         yield
 

@@ -3,6 +3,8 @@
 import collections
 import contextlib
 import ctypes
+import errno
+import json
 import os
 import re
 import signal
@@ -87,9 +89,9 @@ class Replica:
             status = process.wait(PATIENCE)
             assert status in (0, -how), f'replica {self.number} has ended with status {status}'
 
-    def ctl(self, *command):
+    def ctl(self, *command, check=True):
         line = [f'{BIN}/quorumctl', '--timeout', str(PATIENCE), '--server', f'unix:{self.socket}', *command]
-        return subprocess.run(line, stdout=subprocess.PIPE, check=True).stdout
+        return subprocess.run(line, stdout=subprocess.PIPE, check=check).stdout
 
 
 class Host:
@@ -193,6 +195,22 @@ class World:
         with open(f'{SMALL_DISK}/filler', 'wb') as filler:
             os.unlink(filler.name)
             os.posix_fallocate(filler.fileno(), 0, room.f_bavail * room.f_frsize - (20 << 20))
+            yield
+
+    def most_free_bytes(self) -> int:
+        """The largest free space that any replica believes any member to have."""
+        # With full disks, the command reports bad health by its exit status.
+        statuses = [json.loads(replica.ctl('--json', 'status', check=False)) for replica in self.replicas]
+        return max(member['disk_free_bytes'] or 0 for status in statuses for member in status['members'])
+
+    @contextlib.contextmanager
+    def known_full_disk(self, probe: str):
+        """Like full_disk, but begins when all replicas know of it. Before that, ENOSPC comes and goes: the leader's log
+        can notice the shortage a second before the disks are next measured."""
+        free_bytes = self.most_free_bytes()
+        with self.full_disk():
+            wait_until(lambda: self.most_free_bytes() < free_bytes / 2, 'all replicas have measured their disks')
+            wait_until(lambda: error_of(write, probe, b'x') == errno.ENOSPC, 'the disks are full')
             yield
 
     def start(self):
