@@ -4,6 +4,7 @@ import ctypes
 import os
 import signal
 import statistics
+import subprocess
 import sys
 import time
 
@@ -40,12 +41,11 @@ def held_cpu_ms_per_s(crowd: int) -> list[float]:
     """Holds both locks among this many sleeping processes, which are no part of the job."""
     sleepers = [os.posix_spawnp('sleep', ['sleep', '1000'], {}, setsid=True) for _ in range(crowd)]
     try:
-        for lock in locks:
-            os.mkdir(lock)
-        used = idle_cpu_ms_per_s()
-        for lock in locks:
-            os.rmdir(lock)
-        return used
+        # The holder is another process, because the sleepers would be this one's workers.
+        with subprocess.Popen(['sh', '-c', 'mkdir "$@" || exit; echo held; cat; rmdir "$@"', 'sh', *locks],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True) as holder:
+            assert holder.stdout.readline() == b'held\n'
+            return idle_cpu_ms_per_s()
     finally:
         for pid in sleepers:
             os.kill(pid, signal.SIGKILL)

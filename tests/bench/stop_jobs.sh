@@ -17,5 +17,5 @@ OPTIONS='-o stop_jobs' mount_tree guarded 1
 mkdir "$T/plain/locks"
 wait_for 20 setfattr -n user.znode.lifetime -v lock "$T/plain/locks"
 sync "$T/guarded"
-setsid -w python3 -Bu tests/bench/stop_jobs.py "$T"/{plain,guarded}/locks/lock \
+setsid -w python3 -Bu tests/bench/stop_jobs.py "$T/plain/locks/one" "$T/guarded/locks/other" \
     "${HOLDERS[plain]},${MOUNT_PIDS[plain]}" "${HOLDERS[guarded]},${MOUNT_PIDS[guarded]}"
