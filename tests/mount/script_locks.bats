@@ -208,7 +208,7 @@ SCRIPT
 # bats test_tags=large
 @test "a job that finds the lock taken can log the holder" {
     local command
-    read -r _ _ _ _ _ _ command < <(recipe 'Why did a job not run?' 1)
+    read -r _ _ _ _ _ _ command < <(recipe 'Why did a job not run?' 1 | grep -v ^PATH=)
     script logger <<<$'#!/bin/sh\ncat >"$T/journal"'
     LASTS=1 in_background setsid sh -c "${command/\/usr\/local\/bin\//}"
     wait_for 10 has "$T/runs" run
