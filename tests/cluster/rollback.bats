@@ -90,7 +90,7 @@ begin_rollback()
     wait_for 20 gives '.paths[0].pin.stage == 2' status --json
     kill -TERM $!
     wait_for 20 installed web1 v1 v2 v1
-    run -1 grep 'not answered' "$T/v2.log"
+    run -1 grep 'not finished' "$T/v2.log"
 }
 
 @test "the log and the status name the host and the step of a failed deploy, but no output" {
