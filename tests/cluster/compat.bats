@@ -131,8 +131,9 @@ serves_all()
     [[ $output != *address* && $output != *sesame* ]]
 }
 
-@test "a data folder of feature level 20 is served with its reports, and with a secret that has escapes" {
+@test "a data folder of feature level 20 is served with the step at which a host failed, and with a secret that has escapes" {
     serves_all 20
+    gives '.hosts[0] | .host == "strict" and .failed_step == "check"' ctl 1 --json rollout status --long /refused
     prints '*escaped escaped = *' ctl 1 get /secret/.qsecrets
     gives '[.hosts[].host] == ["hung"] and .paths[0].pin.deployer != null' ctl 1 --json rollout status --long /returning
 }

@@ -149,7 +149,7 @@ PYTHON
     OTHERS+=("$(cat "$T/pid")")
     refused
     run -3 ctl 1 --json rollout status /config
-    is_true '.. | objects | select(.host == "web") |
+    is_true '.. | objects | select(.host == "web") | .failed_step == "reload" and
         .exit_status == 7 and (.output | contains("error in /config/a") and contains("20000") and length <= 400)' <<<"$output"
     seq 20000 | cmp - "$T/web.out"
     grep "^error in $TMPDIR/" "$T/web.log"

@@ -85,9 +85,9 @@ begin_rollback()
     echo v2 >"$T/conf"
     in_background "${program[@]}" deploy --wait 1h "$T/conf" /returning/conf
     pid=$!
-    wait_for 30 is_true '.hosts[0].reason != null'
+    wait_for 30 rollout_shows /returning '.hosts[0].reason != null'
     kill -INT "$pid"
-    wait_for 20 is_true '.paths[0].pin.zxid > .paths[0].zxid'
+    wait_for 20 rollout_shows /returning '.paths[0].pin.zxid > .paths[0].zxid'
 }
 
 # Leaves secrets, one with escapes, and an agent that has reported the name of its own value.
@@ -105,7 +105,18 @@ deploy_secrets()
     printf '%s\n' '{"password": "sesame", "escaped": "a\r\u0001"}' | ctl 1 deploy --wait 60 --secrets - "$T/templates" /secret
 }
 
-is_true() { { ctl 1 --json rollout status /returning || true; } | jq -e "$1"; }
+# Leaves an agent that has reported the step at which it failed.
+refuse_change()
+{
+    ctl 1 create --dir /refused
+    ctl 1 history --keep 3650d /refused
+    ctl 1 create /refused/conf v1
+    in_background "$QUORUMFS_BIN/quorumctl" --server "$(servers)" watch --name strict --check false --exec true /refused/conf
+    wait_for 20 rollout_shows /refused '.hosts[0].failed_step == "check"'
+}
+
+# rollout_shows PATH FILTER
+rollout_shows() { { ctl 1 --json rollout status "$1" || true; } | jq -en "input | $2"; }
 
 change_files()
 (
@@ -142,6 +153,7 @@ wait_for 20 ctl 1 rollout status --hosts 1 /past/service
 deploy v2 >/dev/null
 ctl 1 rollout only 'web1,db?' /past >/dev/null
 deploy_secrets >/dev/null
+refuse_change >/dev/null
 begin_rollback >/dev/null
 change_files
 sync "$T/a"
