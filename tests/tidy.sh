@@ -403,7 +403,7 @@ for name in read(sys.argv[1]).split('\n')[:-1]:
         continue
     # A citation may span lines, so join all lines and remove the comment markers at their starts.
     text = re.sub(r'\n *([*#]|//)? *', ' ', text)
-    for cited in sorted(set(re.findall(r'docs/[a-z/]+[.]md(?:(?:,| and) "[^"]+")*', text))):
+    for cited in sorted(set(re.findall(r'docs/[a-z/-]+[.]md(?:(?:,| and) "[^"]+")*', text))):
         page, _, sections = cited.partition('.md')
         page += '.md'
         if not os.path.exists(page):
