@@ -7,7 +7,8 @@
 #
 #     0 3 * * *  root  /usr/local/bin/cron-once.sh /cluster/cron/backup /usr/local/sbin/backup
 #
-# FILE is in a mounted tree. It is the lock of the job, and records the minute of the last completed run.
+# FILE is in an existing directory of a mounted tree. It is the lock of the job, and records the minute of
+# the last completed run.
 #
 # - Never two hosts at once: all wait in a queue. The first one runs the job, the others see that it is done.
 # - If the job fails or its host dies, the next host in the queue runs it: within a second if only the
