@@ -34,7 +34,7 @@ start_machine_host()
     [ "$DEBS" = none ] || on_host cp "$DEBS"/quorumfs*_*.deb /mnt/base/debs
     # No unit of this machine may start. The masked ones only cost time.
     in_copy /mnt/base <<'SCRIPT'
-rm -rf /etc/quorumfs /var/lib/quorumfs* /usr/local/*/quorum* /etc/systemd/system/*.wants
+rm -rf /etc/quorumfs /var/lib/quorumfs* /usr/local/{bin,sbin,share}/quorum* /etc/systemd/system/*.wants
 mount -t proc proc /proc
 # The tests install their own Postfix, with users of their choice.
 dpkg --force-depends --no-triggers --purge postfix
