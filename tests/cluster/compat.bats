@@ -126,7 +126,7 @@ serves_all()
     prints 'password = sesame' ctl 1 get /secret/.qsecrets
     mkdir "$T/new"
     echo '{{ password }} {{ address }} {{ missing }}' >"$T/new/conf.qtmpl"
-    run ctl 1 deploy --dry-run "$T/new" /secret
+    run -0 ctl 1 deploy --dry-run --no-hosts "$T/new" /secret # The stored session of the agent may have expired.
     [[ $output == *missing*keeper* || $output == *keeper*missing* ]]
     [[ $output != *address* && $output != *sesame* ]]
 }
