@@ -406,11 +406,19 @@ is_served()
     local pid=${HOLDERS[$1]} command=""
     read -r "MOUNT_PIDS[$1]" <"/proc/$pid/task/$pid/children" || true # `read` fails because the line has no newline
     read -r command <"/proc/${MOUNT_PIDS[$1]:-none}/comm"
-    [ "$command" = quorumfs ] && ! has_ended "${MOUNT_PIDS[$1]}" && is_mounted "$1"
+    [ "$command" = quorumfs ] && ! has_ended "${MOUNT_PIDS[$1]}" && can_reload "$pid" && is_mounted "$1"
 }
 
 # can_reload PID: the holder has received the FUSE device, which happens just after the mount has begun to serve.
-can_reload() { readlink "/proc/$1/fd/"* | grep -x /dev/fuse; }
+# Until then, a kill is a failed start, and a SIGHUP is ignored.
+can_reload()
+{
+    local fd
+    for fd in "/proc/$1/fd/"*; do
+        [ ! "$fd" -ef /dev/fuse ] || return 0
+    done
+    return 1
+}
 
 # kill_mount NAME: kills the mount as if its host had died.
 kill_mount()

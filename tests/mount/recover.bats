@@ -73,7 +73,6 @@ while not os.path.exists(f'{T}/enough'):
 PYTHON
     reader=$!
     has_renewed() { [ "$(grep -c event=mounted "$T/c.log")" -gt "$1" ]; }
-    wait_for 20 can_reload "${HOLDERS[c]}"
     for i in 1 2 3; do
         "$QUORUMFS_BIN/quorumfs" --reload "${HOLDERS[c]}"
         wait_for 20 has_renewed "$i"
@@ -101,7 +100,6 @@ PYTHON
 @test "--reload finds the mounts of a replaced program, and says if one needs a restart" {
     cp "$QUORUMFS_BIN/quorumfs" "$T/quorumfs"
     PROGRAM=$T/quorumfs mount_with c "$(servers)"
-    wait_for 20 can_reload "${HOLDERS[c]}"
     cp "$QUORUMFS_BIN/quorumfs" "$T/new"
     mv "$T/new" "$T/quorumfs"
     prints '' "$T/quorumfs" --reload
