@@ -43,6 +43,10 @@ debian13     tests/debian13.sh
 arm64        tests/arm64.sh'
 mapfile -t names < <(awk 'NF { print $1 }' <<<"$STAGES")
 
+# A namespace that another run makes would otherwise copy the mounts of a stage, and keep them alive after their unmount.
+own_mounts=(unshare --mount --propagation slave)
+"${own_mounts[@]}" true 2>/dev/null || own_mounts=()
+
 # Prints the commit, or nothing if the tree differs from it or is no clone.
 clean_commit()
 {
@@ -79,7 +83,7 @@ run_stage()
         log=$folder/$name.log
     fi
     # The output goes through tee, but the stage ends with its command, even if a leftover process holds the pipe.
-    sh -c "$command" </dev/null > >(tee "$log") 2>&1
+    "${own_mounts[@]}" sh -c "$command" </dev/null > >(tee "$log") 2>&1
     case $? in
     0) word=passed ;;
     77) word=skipped ;;
