@@ -335,7 +335,7 @@ enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out)
     enum err err =
         ctl->is_ensemble_chosen ? ERR_OK : use_mount_of(ctl, argument, &real, &found, &written);
 
-    if (err == ERR_OK && !found && !ctl->is_ensemble_chosen) {
+    if (err == ERR_OK && !found && real.len != 0) {
         err = refuse_stopped_mount(ctl, &real);
     }
     buffer_clear(out);
