@@ -409,7 +409,7 @@ is_served()
     [ "$command" = quorumfs ] && ! has_ended "${MOUNT_PIDS[$1]}" && can_reload "$pid" && is_mounted "$1"
 }
 
-# can_reload PID: the holder has received the FUSE device, which happens just after the mount has begun to serve.
+# can_reload PID: the holder has received the FUSE device, which happens just after the mount has first begun to serve.
 # Until then, a kill is a failed start, and a SIGHUP is ignored.
 can_reload()
 {
