@@ -167,15 +167,15 @@ static bool is_cached_within_limit(struct replica *replica, int32_t type, const 
 }
 
 /* True if an answer could make the client trust its session after the expiry. A client stays connected for two thirds of
- * its timeout after any answer, even if this replica dies and so cannot disconnect it. Only the first third after a
- * confirmation leaves that much. */
+ * its timeout after any answer, even if this replica dies and so cannot disconnect it. The first quarter after a
+ * confirmation leaves that much, and a twelfth in which the client can move. */
 static bool would_outlast_session(const struct replica *replica, struct client *client)
 {
     if (replica_reached_leader(replica) != 0 || zk_of(client)->is_read_only) {
         return false;
     }
     const struct session *session = sessions_find(replica->sessions, client->session);
-    return session != NULL && replica->now_ms - session->confirmed_ms > session->timeout_ms / 3;
+    return session != NULL && replica->now_ms - session->confirmed_ms > session->timeout_ms / 4;
 }
 
 /* True if the read can run now. A read waits while its client has many unread answers. A read also waits until its rows

@@ -14,6 +14,7 @@
 /* The longest outage that a session of ZK_TIMEOUT_MS_MAX must ride out. The rest of its quarter is for the election. */
 #define OUTAGE_US  (7 * SIM_SECOND_US)
 #define DOUBTED_MS 18000u /* the timeout of the sessions on a replica that is cut off and freezes */
+#define MOVE_US    SIM_SECOND_US /* Apache's client waits up to this long before it reconnects */
 
 /* ---- a link that fails in one direction or in both ---- */
 
@@ -118,8 +119,8 @@ static void freeze_first(struct sim *sim, void *arg)
     sim_node_pause(&sim->node[0], sim->faults_until_us);
 }
 
-/* The clients send a request when their last confirmed one is older than a third of the timeout. After an answer, they
- * would wait for the frozen replica until their sessions have expired. */
+/* The clients send requests shortly before and after their last confirmed one is a third of the timeout old. After an
+ * answer, they would wait for the frozen replica until it is too late to move. */
 static void begin_doubt(struct sim *sim)
 {
     const uint64_t timeout_us = DOUBTED_MS * UINT64_C(1000);
@@ -130,11 +131,25 @@ static void begin_doubt(struct sim *sim)
         sim_zk_start(sim, i, DOUBTED_MS);
     }
     sim->scene.leaders_max = 1;
+    sim->scene.step_us = confirmed_us + timeout_us;
     sim_at(sim, confirmed_us, sim_zk_ping_all, NULL);
     sim_at(sim, cut_us, isolate_first, NULL);
+    sim_at(sim, confirmed_us + timeout_us / 3 - MOVE_US / 10, sim_zk_ping_all, NULL);
     sim_at(sim, cut_us + timeout_us / 5, sim_zk_ping_all, NULL);
     if (sim_chance(sim, 700000)) {
         sim_at(sim, cut_us + timeout_us / 4, freeze_first, NULL);
+    }
+}
+
+static void check_doubt(struct sim *sim)
+{
+    const struct sim_zk_client *client = &sim->scene.zk[0];
+    uint64_t expiry_us = sim->scene.step_us;
+
+    if (client->is_connected && client->conn->node == sim->scene.victim &&
+        client->heard_us + client->timeout_us * 2 / 3 + MOVE_US > expiry_us) {
+        sim_failed(sim, "an answer leaves a ZooKeeper client no time to move", client->session,
+                   client->heard_us);
     }
 }
 
@@ -216,6 +231,6 @@ const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS] = {
      3 * SIM_SECOND_US, SESSION_MS, NULL},
     {"a short outage under ZooKeeper clients", begin_outage, NULL, 20 * SIM_SECOND_US,
      14 * SIM_SECOND_US, SESSION_MS, NULL},
-    {"ZooKeeper clients of a replica that is cut off", begin_doubt, NULL, 23 * SIM_SECOND_US,
+    {"ZooKeeper clients of a replica that is cut off", begin_doubt, check_doubt, 23 * SIM_SECOND_US,
      6 * SIM_SECOND_US, SESSION_MS, NULL},
 };
