@@ -483,8 +483,8 @@ static void follow_cut_off(struct replica *replica)
     replica->is_cut_off = is_cut_off;
     if (is_cut_off) {
         log_warn("replica", "cut_off",
-                 "leader=%" PRIu64 " action=\"sends its clients to other replicas; check the "
-                 "firewall and the route to the leader\"",
+                 "leader=%" PRIu64 " action=\"sends its clients to other replicas; check that "
+                 "the leader runs, and the firewall and the route to it\"",
                  replica->leader);
     }
     native_leader_changed(replica);

@@ -466,8 +466,9 @@ static void say_refusal(const struct replica *replica, struct health *health)
         SAY(text, "there is no leader: ");
         say_election(replica, health);
     } else if (replica->is_cut_off) {
-        SAY(text, "this replica hears the leader but gets no answers from it: check the firewall "
-                  "and the route to the leader");
+        /* An observer starts no election, so it also comes here if its leader has died. */
+        SAY(text, "this replica asks its last leader but gets no answers from it: check that the "
+                  "leader runs, and the firewall and the route to it");
     } else if (lag_is_behind(replica)) {
         SAY(text, "this replica has not caught up with the others for some seconds: check its disk "
                   "and its link to the leader");

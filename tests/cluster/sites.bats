@@ -102,6 +102,20 @@ become()
     prints $'a\nb' uniq "$T/beats"
 }
 
+@test "a standby whose main site has died does not only blame the network" {
+    write_configs 4
+    sed -i '/^4 = /d' "$T"/[123]/conf
+    COUNT=3 start_replicas
+    start_replica 4
+    ctl 1 members add 4 "127.0.0.1:${PEER_PORTS[4]}"
+    ctl 1 members demote 4
+    wait_for 20 ctl 4 sync
+    kill -STOP "${PIDS[@]:1:3}" # Like dead hosts, they close no connection.
+    wait_for 20 has_logged 4 'event=cut_off .*check that the leader runs'
+    fails 1 '*check that the leader runs*' ctl 4 status
+    kill -CONT "${PIDS[@]:1:3}"
+}
+
 @test "hosts follow a take-over that was interrupted, or that restores a snapshot from before a recovery" {
     start_ensemble 2
     mount_tree a 1
