@@ -25,6 +25,9 @@ is_leader()
     [ "$(ctl_any elect /e)" = "$HOSTNAME $1 $(tail -n 1 "$T/leaders" | cut -d ' ' -f 1)" ]
 }
 
+# catches_no_term PID: the process is gone, or has no handler for SIGTERM.
+catches_no_term() { ! ((16#0$(ps -o caught= -p "$1") & 1 << 14)); }
+
 nobody_leads() { run -1 --separate-stderr ctl_any elect /e && [ -z "$output" ]; }
 
 @test "elect: without a program it prints the leader, or exits with 1 if there is none" {
@@ -94,6 +97,22 @@ nobody_leads() { run -1 --separate-stderr ctl_any elect /e && [ -z "$output" ]; 
     wait_for 5 leads 1
     is_leader "$launcher"
     grows "$T/leaders"
+}
+
+@test "elect: a request to end counts while the session of a lost leadership is being closed" {
+    candidate 1 --session-timeout 4 2>"$T/err"
+    launcher=$!
+    wait_for 10 leads 1
+    keeper=$(keeper_of "$launcher")
+    kill -STOP "${PIDS[@]}"
+    wait_for 20 grep -q 'joining the queue again' "$T/err"
+    wait_for 5 catches_no_term "$keeper"
+    kill "$launcher"
+    kill -CONT "${PIDS[@]}"
+    wait_for 10 is_gone "$launcher"
+    status=0
+    wait "$launcher" || status=$?
+    [[ $status == 123 || $status == 143 ]] # 143: the next keeper has got the signal
 }
 
 @test "elect: the program of a frozen keeper is dead before another candidate leads" {

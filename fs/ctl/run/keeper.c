@@ -126,17 +126,11 @@ static void on_child(struct keeper *keeper)
 
 /* ---- signals ---- */
 
-/* SIGHUP only ends the wait for the lock, because many programs take it for a request to reload. */
-static bool asks_to_end(int number)
-{
-    return number == SIGINT || number == SIGTERM || number == SIGQUIT;
-}
-
 static void on_signal_before_program(struct keeper *keeper, int number)
 {
     if (number == SIGTSTP && is_job(&keeper->launcher)) {
         (void)kill(keeper->launcher.pid, SIGSTOP);
-    } else if ((asks_to_end(number) || number == SIGHUP) && keeper->stop_signal == 0) {
+    } else if ((launcher_asks_to_end(number) || number == SIGHUP) && keeper->stop_signal == 0) {
         keeper->stop_signal = number;
         keeper->ctl->interrupted = true;
     }
@@ -164,7 +158,7 @@ static void on_signal(uv_signal_t *handle, int number)
     if (keeper->is_cleaning_up) {
         return;
     }
-    keeper->was_asked_to_end = keeper->was_asked_to_end || asks_to_end(number);
+    keeper->was_asked_to_end = keeper->was_asked_to_end || launcher_asks_to_end(number);
     if (keeper->was_asked_to_end) {
         atomic_store(&keeper->launcher.shared->lost, false);
     }
@@ -561,6 +555,10 @@ static void handles_close(struct keeper *keeper)
 {
     for (size_t i = 0; i < LAUNCHER_SIGNALS; i++) {
         close_handle(keeper, (uv_handle_t *)&keeper->signals[i]);
+        /* The session is yet to be closed, and a death by a signal would replace the exit code. */
+        if (launcher_signal_numbers[i] != SIGCHLD) {
+            (void)signal(launcher_signal_numbers[i], SIG_IGN);
+        }
     }
     close_handle(keeper, (uv_handle_t *)&keeper->alive);
     close_handle(keeper, (uv_handle_t *)&keeper->check_lease);

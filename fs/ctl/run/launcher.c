@@ -24,14 +24,15 @@
 /* The launcher repeats SIGKILL at least this often, until no process of the family is left. */
 #define REAP_MS 100u
 
-#define END_SESSION_MS 3000u /* time to reach the ensemble and close the session */
+#define END_SESSION_MS 3000u /* time to reach the ensemble, before the close begins */
 
 const int launcher_signal_numbers[LAUNCHER_SIGNALS] = {
     SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH, SIGCONT, SIGTSTP, SIGCHLD};
 
 struct outcome {
-    int status;  /* the keeper's status from waitpid */
-    bool frozen; /* the keeper was frozen, and the launcher has killed it */
+    int status;     /* the keeper's status from waitpid */
+    bool frozen;    /* the keeper was frozen, and the launcher has killed it */
+    int end_signal; /* a request to end that the launcher has got, or 0 */
 };
 
 sigset_t launcher_signals(void)
@@ -50,6 +51,11 @@ bool launcher_ignores(int number)
     struct sigaction action;
 
     return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
+}
+
+bool launcher_asks_to_end(int number)
+{
+    return number == SIGINT || number == SIGTERM || number == SIGQUIT;
 }
 
 /* Waits for a signal of `set`, which must be blocked. Returns the signal, or 0 if none arrived before `until_ms`
@@ -74,6 +80,9 @@ static struct outcome supervise_keeper(const struct launcher *launcher, pid_t ke
 
     for (;;) {
         int number = next_signal(&set, atomic_load(&launcher->shared->kill_at_ms));
+        if (launcher_asks_to_end(number) && !launcher_ignores(number)) {
+            outcome.end_signal = number;
+        }
         if (waitpid(keeper, &outcome.status, WNOHANG) == keeper) {
             return outcome;
         }
@@ -246,6 +255,11 @@ enum ctl_exit launcher_run(struct ctl *ctl, const struct launcher_plan *plan)
         struct outcome outcome = supervise_keeper(&launcher, keeper);
         code = exit_code_of(ctl, &launcher, &outcome, &family);
         (void)close(alive_end);
+        /* The keeper may have missed the request, while it was frozen or closed its session. */
+        if (outcome.end_signal != 0) {
+            return launcher.shared->needs_keeper ? (enum ctl_exit)(CTL_SIGNAL + outcome.end_signal)
+                                                 : code;
+        }
     } while (atomic_exchange(&launcher.shared->needs_keeper, false) ||
              (plan->again && atomic_load(&launcher.shared->lost)));
     return code;

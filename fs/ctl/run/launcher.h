@@ -82,6 +82,10 @@ sigset_t launcher_signals(void);
 /* True if this process ignores the signal. */
 bool launcher_ignores(int number);
 
+/* True if the signal is a request to end. SIGHUP only ends the wait for the lock, because many programs take it for a
+ * request to reload. */
+bool launcher_asks_to_end(int number);
+
 /* If the program's process group is in the terminal's foreground, moves the launcher's group back to the foreground.
  * Both the keeper and the launcher can call this. */
 void launcher_take_terminal(const struct launcher *launcher, pid_t program);
