@@ -236,7 +236,7 @@ void attach_set_leader(struct client *client, uint64_t leader)
             client->status.stale_since_ms = 0;
         }
         if (client->options.session && client->phase == PHASE_WELCOMED &&
-            !client_is_closing(client)) {
+            client_needs_replica(client)) {
             session_open(client);
         } else if (client->phase == PHASE_OPENING && !had_leader) {
             attach_wait(client, client->timers.open_ms, 0);
@@ -462,7 +462,7 @@ void attach_tick(struct client *client, uint64_t now_ms)
 uint64_t attach_due_ms(const struct client *client)
 {
     if (client->phase == PHASE_IDLE) {
-        return client_is_closing(client) ? UINT64_MAX : client->attach.retry_ms;
+        return client_needs_replica(client) ? client->attach.retry_ms : UINT64_MAX;
     }
     if (client->phase == PHASE_CONNECTING) {
         return answer_due_ms(client);

@@ -167,6 +167,9 @@ const char *attach_trouble(const struct client *client); /* a phrase for a messa
 /* Sends OpenSession, which opens a new session or attaches the present one. */
 void session_open(struct client *client);
 void session_opened(struct client *client, const Wire__Opened *opened);
+/* Asks to end the session of a closing client, once on each link. */
+void session_send_close(struct client *client);
+void session_close_answered(struct client *client, enum err err);
 /* Call before session_open if another ensemble has taken over. `zxid` is the state of its replica. */
 void session_taken_over(struct client *client, uint64_t zxid);
 /* Call when the ensemble reports that the session has expired. */

@@ -435,7 +435,7 @@ void calls_answer(struct client *client, Wire__Answer *answer)
     client->status.quotas = answer->quotas;
     client->status.histories = answer->histories;
     if (client->close.call != 0 && answer->call == client->close.call) {
-        client->close.call = 0;
+        session_close_answered(client, err);
         return;
     }
     if (call == NULL || call->state != CALL_SENT) {

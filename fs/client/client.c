@@ -41,7 +41,7 @@ static const struct client_timers timers_default = {
     .scout_ms = 20000,
     .alone_ms = 2000,
     .cancel_ms = 2000,
-    .close_ms = 1000,
+    .close_ms = 2000,
 };
 
 void client_notify_state(struct client *client, enum client_state state)
@@ -87,7 +87,7 @@ static void on_idle(uv_idle_t *idle)
 static bool close_is_over(const struct client *client)
 {
     return client->calls.ending == NULL &&
-           (client->close.call == 0 || uv_now(client->loop) >= client->close.deadline_ms);
+           (client->session.id == 0 || uv_now(client->loop) >= client->close.deadline_ms);
 }
 
 static void on_timer(uv_timer_t *timer);
@@ -137,6 +137,7 @@ static void client_iteration(struct client *client)
         uv_close((uv_handle_t *)&client->iteration.idle, on_handle_closed);
         return;
     }
+    session_send_close(client);
     calls_send(client);
     promises_send(client);
     watches_send(client);
@@ -293,16 +294,11 @@ void client_close(struct client *client, void (*done)(void *arg), void *arg)
     client->life = CLIENT_CLOSING;
     client->close.done = done;
     client->close.arg = arg;
+    uv_update_time(client->loop); /* A command may have been blocked outside the loop. */
     client->close.deadline_ms = uv_now(client->loop) + client->timers.close_ms;
+    /* Recent failures double the wait for a silent replica, which would use up that time. */
+    client->attach.failures = 0;
     calls_end_all(client, ERR_CLOSED);
-    if (client->phase == PHASE_OPENED && client->leader != 0) {
-        /* This request needs no sequence number, because closing a session is not one of the session's numbered
-         * writes. */
-        Wire__Request *request =
-            REQUEST_SESSION_CLOSE(client->session.id, .epoch = client->status.epoch);
-        client->close.call = request->call = ++client->calls.last_id;
-        link_send(client->link, TO_REPLICA(REQUEST, request, request));
-    }
 }
 
 void client_status(const struct client *client, struct client_status *out)

@@ -118,8 +118,8 @@ struct client_options {
 enum err client_new(uv_loop_t *loop, const struct client_options *options, struct client **out,
                     struct buffer *error);
 
-/* Closes the session with a log entry, and waits at most 1 s for that. Ends all calls with ERR_CLOSED. Finally frees
- * the client and calls `done`. */
+/* Closes the session with a log entry, and waits at most 2 s for that, also across a reconnect or an election. Ends all
+ * calls with ERR_CLOSED. Finally frees the client and calls `done`. */
 void client_close(struct client *client, void (*done)(void *arg), void *arg);
 
 /* Called exactly once for each call. `err` is ERR_OK, an error from the replica, or one of these errors of the client:

@@ -69,7 +69,7 @@ enum client_life {
 };
 
 struct client_closing {
-    uint64_t call; /* id of the unanswered SessionCloseOp, or 0 */
+    uint64_t call; /* id of the SessionCloseOp on this link, or 0 */
     uint64_t deadline_ms;
     void (*done)(void *arg);
     void *arg;
@@ -110,6 +110,13 @@ struct client {
 static inline bool client_is_closing(const struct client *client)
 {
     return client->life != CLIENT_RUNNING;
+}
+
+/* A closing client still reconnects to end its session. Its locks and its places in queues would otherwise block others
+ * for a whole session timeout. */
+static inline bool client_needs_replica(const struct client *client)
+{
+    return !client_is_closing(client) || client->session.id != 0;
 }
 
 static inline bool client_is_long_lived(const struct client *client)

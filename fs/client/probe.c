@@ -66,7 +66,7 @@ void probe_message(struct client *client, const Wire__ToClient *message)
 uint64_t probe_due_ms(const struct client *client)
 {
     bool may_probe = client_is_long_lived(client) && client->servers.count > 1 &&
-                     client->phase >= PHASE_WELCOMED && !client_is_closing(client);
+                     client->phase >= PHASE_WELCOMED && client_needs_replica(client);
 
     return may_probe && attach_is_in_trouble(client) ? client->probe.due_ms : UINT64_MAX;
 }

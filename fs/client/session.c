@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Opens the client's session, attaches it on each new link, and handles its expiry and a restore of the ensemble.
+ * Opens and closes the client's session, attaches it on each new link, and handles its expiry and a restore of the ensemble.
  */
 #include <string.h>
 #include <sys/random.h>
@@ -35,11 +35,36 @@ void session_open(struct client *client)
 
 static void forget(struct client *client)
 {
-    log_warn("client", "session_expired", "session=%llu", (unsigned long long)client->session.id);
+    if (!client_is_closing(client)) {
+        log_warn("client", "session_expired", "session=%llu",
+                 (unsigned long long)client->session.id);
+    }
     client->session.id = 0;
     client->status.epoch = 0;
     client->session.lease_until_ms = 0;
     memset(client->session.password, 0, sizeof client->session.password);
+}
+
+void session_send_close(struct client *client)
+{
+    if (!client_is_closing(client) || client->session.id == 0 || client->close.call != 0 ||
+        client->phase != PHASE_OPENED || client->leader == 0) {
+        return;
+    }
+    /* This request needs no sequence number, because closing a session is not one of the session's numbered writes. */
+    Wire__Request *request =
+        REQUEST_SESSION_CLOSE(client->session.id, .epoch = client->status.epoch);
+    client->close.call = request->call = ++client->calls.last_id;
+    link_send(client->link, TO_REPLICA(REQUEST, request, request));
+}
+
+void session_close_answered(struct client *client, enum err err)
+{
+    if (err == ERR_OK || err == ERR_SESSION_EXPIRED) {
+        client->session.id = 0;
+    } else {
+        attach_leave(client, err_text(err), LEAVE_FOR_NEXT);
+    }
 }
 
 void session_expired(struct client *client)

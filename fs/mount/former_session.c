@@ -29,7 +29,7 @@ static void on_closed(void *arg)
     former->client = NULL;
 }
 
-/* This also closes the session, if the client has attached to it. */
+/* This also closes the session, if a leader answers in time. */
 static void close_client(struct former_session *former, enum err err)
 {
     if (former->client != NULL && !former->is_closing) {

@@ -392,6 +392,22 @@ start_wrapper()
     [ ! -e "$T/ran" ]
 }
 
+@test "lock: a waiter that gives up just as its replica dies leaves the queue" {
+    lead=$(leader)
+    other=$((lead % 3 + 1))
+    hold "$T/in" lock /l --
+    under lock --server "unix:$T/$other/sock,unix:$T/$lead/sock" "$LONG_SESSION" /l -- true
+    launcher=$!
+    wait_for 5 waiters 2
+    keeper=$(keeper_of "$launcher")
+    kill -STOP "$keeper"
+    kill_replica "$other"
+    kill "$keeper"
+    kill -CONT "$keeper"
+    ends_with 143 "$launcher"
+    wait_for 5 waiters 1
+}
+
 @test "lock: when the leader is killed, the holder keeps the lock and the waiter later gets it once" {
     hold "$T/in" lock /l --
     holder=$!

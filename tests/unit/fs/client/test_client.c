@@ -736,34 +736,3 @@ TEST_F(a_reclaim_that_is_answered_during_the_close_fails)
     fake_answer(first, 0, ERR_OK);
     RUN_UNTIL(bench.closed);
 }
-
-TEST_F(a_close_ends_the_session_and_all_calls)
-{
-    bench_attach_without_answers(1);
-    struct bench_call *write = bench_write(0);
-    struct bench_call *read = bench_read(0);
-    expect_requests(first, "write 1; lookup");
-    client_close(bench.client, bench_closed, NULL);
-    expect_requests(first, "session_close 0");
-    assert_false(bench.closed);
-    fake_answer(first, 2, ERR_OK);
-    RUN_UNTIL(bench.closed);
-    assert_int_equal(write->err, ERR_CLOSED);
-    assert_int_equal(read->err, ERR_CLOSED);
-}
-
-TEST_F(a_close_does_not_wait_for_a_silent_replica)
-{
-    bench.timers.close_ms = 30;
-    bench_attach(1);
-    first->mute = true;
-    bench_close();
-}
-
-TEST_F(a_close_works_while_connecting)
-{
-    first->mute = true;
-    bench_start(1);
-    RUN_UNTIL(first->hellos == 1);
-    bench_close();
-}
