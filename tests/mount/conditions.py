@@ -2,6 +2,7 @@
 """Writers with and without user.znode.if-version at the same file, most of them on one host.
 The condition applies only to the program that set it, and no program's change becomes part of another's.
 """
+import signal
 import subprocess
 import threading
 
@@ -45,7 +46,8 @@ def in_thread(function, *arguments):
 
 
 def in_process(script):
-    os.waitpid(fork(exec, script, {'os': os, 'file': FILE}), 0)
+    _, status = os.waitpid(fork(exec, script, {**globals(), 'file': FILE}), 0)
+    assert status in (0, signal.SIGKILL), status
 
 
 def overtaken():
@@ -183,6 +185,56 @@ def race(count, writer):
         assert len(winners) == 1 and get() in (winners[0], '0' + winners[0]), (winners, get())
 
 
+def open_and_lose(mode):
+    """Returns a descriptor whose change of four bytes has failed."""
+    expect_version()
+    file = os.open(FILE, mode | O_TRUNC)
+    os.write(file, b'lost')
+    put('start', REMOTE_FILE)
+    fails(ESTALE, os.fsync, file)
+    sync(A, B)
+    return file
+
+
+def beside_a_loser():
+    """Another program's descriptor at the same position does not make the close of a copy publish half a change."""
+    def lose(mode):
+        open_and_lose(mode)
+        os.kill(os.getpid(), signal.SIGSTOP)
+
+    for mode in O_WRONLY, O_RDWR:
+        loser = fork(lose, mode)
+        assert os.WIFSTOPPED(os.waitpid(loser, os.WUNTRACED)[1])
+        try:
+            expect_version()
+            file = os.open(FILE, mode | O_TRUNC)
+            os.write(file, b'half')
+            os.close(os.dup(file))
+            sync(B)
+            assert get(REMOTE_FILE) == 'start', get(REMOTE_FILE)
+            os.write(file, b' and half')
+            put('other', REMOTE_FILE)
+            fails(ESTALE, os.close, file)
+        finally:
+            kill(loser)
+
+
+def beside_an_inherited_loser():
+    """A program's own or inherited descriptor is not taken for a copy, so the close still reports the conflict."""
+    def conflict():
+        expect_version()
+        file = os.open(FILE, O_WRONLY | O_TRUNC)
+        os.write(file, b'mine')
+        put('other', REMOTE_FILE)
+        fails(ESTALE, os.close, file)
+        sync(A, B)
+
+    lost = open_and_lose(O_WRONLY)
+    conflict()
+    join(fork(conflict))
+    error_of(os.close, lost)
+
+
 def races():
     def by_name(seen, text):
         os.setxattr(FILE, IF_VERSION, seen)
@@ -211,7 +263,7 @@ def races():
 
 
 for case in (overtaken, overtaken_while_open, only_the_writer_fails, too_late, by_descriptor, by_path,
-             by_shell, writers_that_die, races):
+             by_shell, writers_that_die, beside_a_loser, beside_an_inherited_loser, races):
     put('start')
     sync(A, B)
     print(case.__name__, flush=True)

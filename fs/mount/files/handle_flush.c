@@ -84,9 +84,19 @@ static enum answer has_copy(const struct mount *mount, const struct handle *hand
     return process_has_writers(tgid, inode_nodeid(mount, inode->ino, FACE_FILE), other_handles);
 }
 
+/* Tells whether the process has opened the handle or written through it, or may have inherited it. */
+static enum answer may_hold(const struct handle *handle, pid_t tgid)
+{
+    if (handle->opener.tgid == 0 || has_writer(&handle->writing, tgid)) {
+        return ANSWER_YES;
+    }
+    enum answer answer = process_descends_from(tgid, handle->opener.tgid);
+    return process_is_gone(&handle->opener) ? ANSWER_YES : answer;
+}
+
 /* Tells whether the handle is writing new content, and the process certainly has a copy of its descriptor. A false alarm
  * would let close(2) return before the publish, and the process may have inherited descriptors of other handles. So a
- * copy must also stand where this handle's last write has ended, and no other handle may look the same. */
+ * copy must also stand where this handle's last write has ended, and no other handle of the process may look the same. */
 static enum answer has_certain_copy(const struct mount *mount, const struct handle *handle,
                                     pid_t tgid)
 {
@@ -102,9 +112,17 @@ static enum answer has_certain_copy(const struct mount *mount, const struct hand
     }
     FOR_EACH_CHANGER(inode, other)
     {
-        if (other != handle && ACCESS_MODE(other->flags) == copies.access_modes &&
-            (other->writing.end == copies.position || (other->flags & O_ACCMODE) == O_RDWR)) {
+        bool is_alike =
+            other != handle && ACCESS_MODE(other->flags) == copies.access_modes &&
+            (other->writing.end == copies.position || (other->flags & O_ACCMODE) == O_RDWR);
+        switch (is_alike ? may_hold(other, tgid) : ANSWER_NO) {
+        case ANSWER_YES:
+        case ANSWER_HIDDEN:
             return ANSWER_NO;
+        case ANSWER_UNKNOWN:
+            return ANSWER_UNKNOWN;
+        case ANSWER_NO:
+            break;
         }
     }
     return process_has_descriptors(tgid, copies, 0);
