@@ -22,6 +22,8 @@
 /* A touch is overdue after this part of the timeout. A ZooKeeper client pings after a third, and needs time to move. */
 #define OVERDUE_PARTS 4u
 #define AGAIN_PARTS   16u /* an unconfirmed touch is repeated after this part of the timeout */
+/* After a cut, a follower often hears the leader before it can send to it, so its first touch is lost. */
+#define AGAIN_MS_MAX 500u
 
 /* The sessions that one Touch message listed, each with its newest ping number at that time. */
 struct batch {
@@ -169,8 +171,8 @@ void sessions_await(struct sessions *sessions, uint64_t now_ms,
     }
     LIST_FOREACH(session, &sessions->awaited, in_awaited)
     {
-        if (PLANT(TOUCH_ONCE, false,
-                  now_ms - session->awaited.sent_ms >= session->timeout_ms / AGAIN_PARTS)) {
+        uint32_t again_ms = MIN(session->timeout_ms / AGAIN_PARTS, AGAIN_MS_MAX);
+        if (PLANT(TOUCH_ONCE, false, now_ms - session->awaited.sent_ms >= again_ms)) {
             session->awaited.sent_ms = now_ms;
             session_touch(sessions, session);
         }

@@ -27,6 +27,8 @@ read_states() { echo >&"${CURATOR[1]}" && read -r -t 180 -u "${CURATOR[0]}" STAT
 # play TROUBLE SECONDS SERVERS: sets RESULT.
 play()
 {
+    # A renewal of the sessions can take 0.6 s. Two cuts without one between them are one long cut.
+    pause 1 # duration: of the calm between two troubles
     wait_for 180 read_roles
     local i order=("$LEADER" "$FOLLOWER" "$OTHER")
     local -A ids=([all]=${order[*]} [leader]=$LEADER [follower]=$FOLLOWER [followers]="$FOLLOWER $OTHER")

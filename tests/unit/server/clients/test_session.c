@@ -194,3 +194,26 @@ TEST_F(each_touched_session_gets_its_turn)
     }
     assert_int_equal(sessions_take_batch(sessions, (uint64_t[2]){0}, 2, &batch), 0);
 }
+
+static void fail_if_overdue(UNUSED void *arg, UNUSED struct session *session)
+{
+    fail();
+}
+
+static size_t touches_sent_at(uint64_t now_ms)
+{
+    uint64_t id = 0;
+    uint64_t batch = 0;
+    sessions_await(sessions, now_ms, fail_if_overdue, NULL);
+    return sessions_take_batch(sessions, &id, 1, &batch);
+}
+
+TEST_F(a_lost_touch_is_repeated_soon_even_for_a_long_session)
+{
+    struct session *session = add_attached(1);
+    session->timeout_ms = 40000;
+    send_ping(session, 1);
+    assert_int_equal(touches_sent_at(100), 1);
+    assert_int_equal(touches_sent_at(500), 0);
+    assert_int_equal(touches_sent_at(600), 1);
+}
