@@ -595,6 +595,8 @@ static enum ctl_exit keeper_main(const struct launcher *launcher, void *arg)
     /* Signals that the launcher had blocked are delivered now. */
     (void)sigprocmask(SIG_UNBLOCK, &signals, NULL);
     enum ctl_exit code = keeper->work(keeper);
+    /* Closing a signal's handle restores its default action for a moment. */
+    (void)sigprocmask(SIG_BLOCK, &signals, NULL);
     handles_close(keeper);
     return code;
 }
