@@ -232,6 +232,17 @@ def beside_an_inherited_loser():
     lost = open_and_lose(O_WRONLY)
     conflict()
     join(fork(conflict))
+    result, result_end = os.pipe()
+
+    def as_orphan(parent):
+        wait_until(lambda: os.getppid() != parent)
+        conflict()
+        os.write(result_end, b'ok')
+
+    join(fork(lambda: fork(as_orphan, os.getpid())))
+    os.close(result_end)
+    with open(result, 'rb') as pipe:
+        assert pipe.read() == b'ok'
     error_of(os.close, lost)
 
 

@@ -111,6 +111,7 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
          * process releases such locks at its first close(2). */
         .flushes = handle_may_change(flags) || inode->has_range_locks,
         .opener_tid = tid,
+        .opener_had_file = ANSWER_HIDDEN,
         .opener = handle_may_change(flags) ? process_open(tid) : (struct process){.pidfd = -1},
     };
     if ((flags & O_ACCMODE) == O_RDWR) {

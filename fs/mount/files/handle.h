@@ -86,6 +86,8 @@ struct handle {
     uint64_t opened_mzxid; /* the file's mzxid at that time */
     pid_t opener_tid;
     struct process opener; /* watched only if the handle may change the file */
+    /* whether the opener already had a descriptor of the file, with this access mode */
+    enum answer opener_had_file;
     struct caller *caller; /* the opener's identity; one reference, or NULL */
     bool direct;           /* reads and writes bypass the page cache */
     bool flushes;          /* the kernel sends FLUSH at each close(2) */
@@ -219,6 +221,9 @@ bool handle_is_writer(const struct handle *handle);
 bool handle_may_change(int flags);
 /* True for the flags of an OPEN for execve(2). */
 bool handle_executes(int flags);
+
+/* Sets `opener_had_file`. Call before the reply to the open, while the opener has no descriptor of this handle. */
+void handle_note_open(const struct mount *mount, struct handle *handle);
 
 /* Records a write by thread `tid`. `tid` is 0 if the thread is unknown. */
 void handle_note_write(struct handle *handle, pid_t tid);

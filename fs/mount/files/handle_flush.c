@@ -84,14 +84,51 @@ static enum answer has_copy(const struct mount *mount, const struct handle *hand
     return process_has_writers(tgid, inode_nodeid(mount, inode->ino, FACE_FILE), other_handles);
 }
 
-/* Tells whether the process has opened the handle or written through it, or may have inherited it. */
-static enum answer may_hold(const struct handle *handle, pid_t tgid)
+static bool writes_new_content(const struct handle *handle)
 {
-    if (handle->opener.tgid == 0 || has_writer(&handle->writing, tgid)) {
-        return ANSWER_YES;
+    return (handle->flags & (O_TRUNC | O_EXCL)) != 0;
+}
+
+/* Selects the descriptors that look like those of the handle: at any position, until it has been written. */
+static struct descriptor_filter copies_of(const struct mount *mount, const struct handle *handle)
+{
+    return (struct descriptor_filter){.st_ino = inode_nodeid(mount, handle->inode->ino, FACE_FILE),
+                                      .access_modes = ACCESS_MODE(handle->flags),
+                                      .position = handle->writing.end,
+                                      .device = device_number(mount->device)};
+}
+
+void handle_note_open(const struct mount *mount, struct handle *handle)
+{
+    if (!writes_new_content(handle)) {
+        return;
     }
-    enum answer answer = process_descends_from(tgid, handle->opener.tgid);
-    return process_is_gone(&handle->opener) ? ANSWER_YES : answer;
+    handle->opener_had_file = ANSWER_NO;
+    FOR_EACH_CHANGER(handle->inode, other)
+    {
+        if (other != handle) {
+            handle->opener_had_file =
+                process_has_descriptors(handle->opener.tgid, copies_of(mount, handle), 0);
+            return;
+        }
+    }
+}
+
+/* Tells whether the process may have a descriptor of another handle that looks like a copy of this one. */
+static enum answer may_have_alike(const struct handle *handle, pid_t tgid)
+{
+    enum answer answer = ANSWER_NO;
+    FOR_EACH_CHANGER(handle->inode, other)
+    {
+        if (other != handle && ACCESS_MODE(other->flags) == ACCESS_MODE(handle->flags) &&
+            (other->writing.end == handle->writing.end || (other->flags & O_ACCMODE) == O_RDWR)) {
+            if (tgid != handle->opener.tgid || tgid == other->opener.tgid) {
+                return ANSWER_YES;
+            }
+            answer = handle->opener_had_file;
+        }
+    }
+    return answer;
 }
 
 /* Tells whether the handle is writing new content, and the process certainly has a copy of its descriptor. A false alarm
@@ -100,32 +137,17 @@ static enum answer may_hold(const struct handle *handle, pid_t tgid)
 static enum answer has_certain_copy(const struct mount *mount, const struct handle *handle,
                                     pid_t tgid)
 {
-    const struct inode *inode = handle->inode;
-    const struct descriptor_filter copies = {.st_ino = inode_nodeid(mount, inode->ino, FACE_FILE),
-                                             .access_modes = ACCESS_MODE(handle->flags),
-                                             .position = handle->writing.end,
-                                             .device = device_number(mount->device)};
     /* A script keeps a lock file or a registration open, and others must see what it says: `echo $$ >&9`. */
-    bool is_held = handle->locks != NULL || inode->attr.owner != 0;
-    if ((handle->flags & (O_TRUNC | O_EXCL)) == 0 || copies.position == 0 || is_held) {
+    bool is_held = handle->locks != NULL || handle->inode->attr.owner != 0;
+    if (!writes_new_content(handle) || handle->writing.end == 0 || is_held) {
         return ANSWER_NO;
     }
-    FOR_EACH_CHANGER(inode, other)
-    {
-        bool is_alike =
-            other != handle && ACCESS_MODE(other->flags) == copies.access_modes &&
-            (other->writing.end == copies.position || (other->flags & O_ACCMODE) == O_RDWR);
-        switch (is_alike ? may_hold(other, tgid) : ANSWER_NO) {
-        case ANSWER_YES:
-        case ANSWER_HIDDEN:
-            return ANSWER_NO;
-        case ANSWER_UNKNOWN:
-            return ANSWER_UNKNOWN;
-        case ANSWER_NO:
-            break;
-        }
+    enum answer alike = may_have_alike(handle, tgid);
+    if (alike == ANSWER_YES || alike == ANSWER_HIDDEN) {
+        return ANSWER_NO;
     }
-    return process_has_descriptors(tgid, copies, 0);
+    enum answer answer = process_has_descriptors(tgid, copies_of(mount, handle), 0);
+    return answer == ANSWER_YES && alike == ANSWER_UNKNOWN ? ANSWER_UNKNOWN : answer;
 }
 
 /* Tells whether a process that could have inherited the descriptor still has it open. Checks the opener and its children. If
