@@ -11,15 +11,13 @@ load ../lib/cluster
 load ../lib/packages
 load ../lib/podman
 load ../lib/machines
+load ../lib/recipes
 
 SERVERS=10.78.0.1,10.78.0.2,10.78.0.3
 MIRROR=,mirror=/var/lib/quorumfs-mirror/q
 
-# manual FIRST LAST: prints the lines of the manual from the one that begins with FIRST to the one with LAST.
-manual()
-{
-    sed -n "/^    $1/,/^    $2/s/^    //p" "$BATS_TEST_DIRNAME/../../docs/using/mounts.md" | grep .
-}
+# manual SECTION N: prints that block of the manual.
+manual() { PAGE=mounts recipe "$1" "$2" /mnt/q; }
 
 set_up_replica()
 {
@@ -49,7 +47,7 @@ set_up_host()
 (umask 077; echo '$(at 1 quorumctl key add "m$1")' >/etc/quorumfs/mount.key)
 mkdir /mnt/q /etc/systemd/system/nginx.service.d
 echo 'pid /run/nginx.pid; events {} http { include /mnt/q/nginx/*.conf; }' >/etc/nginx/nginx.conf
-echo '$(manual '\[Unit' WantedBy)' >/etc/systemd/system/nginx.service.d/tree.conf
+echo '$(manual Order 1)' >/etc/systemd/system/nginx.service.d/tree.conf
 printf '%s\n' MOUNTPOINT=/mnt/q WATCH=/nginx 'CHECK=nginx -t -q' 'EXEC=systemctl try-reload-or-restart nginx' >/etc/quorumfs/watches/nginx
 printf '%s\n' 'AuthorizedKeysFile /mnt/q/ssh/%u' 'UsePAM no' 'HostKey /etc/ssh/ssh_host_ed25519_key' >/etc/ssh/sshd_config
 usermod --password '*' root
@@ -191,6 +189,45 @@ teardown()
 
     shut_down 1 4 5
     prints '*stopped-m1*stopped-m4*stopped-m5*' at 2 sh -c 'quorumctl sync; quorumctl ls / | sort'
+}
+
+# path_units_work TEXT: both hosts have booted without a cycle, have their bind mount, and act on this change.
+path_units_work()
+{
+    local host
+    for host in 4 5; do
+        wait_for 120 has_booted "$host"
+        wait_for 60 at "$host" systemctl is-active app.path
+        wait_for 60 at "$host" test -e /srv/site/page
+        at "$host" systemd-analyze verify --man=no multi-user.target app.path &>"$T/verified"
+        not grep 'ordering cycle' "$T/verified"
+    done
+    at 1 sh -c "echo $1 >/mnt/q/app.conf"
+    for host in 4 5; do
+        wait_for 60 at "$host" grep -x "$1" /run/seen
+    done
+}
+
+@test "the manual's path unit and bind mount work after each boot, and after a restart of the mount" {
+    begin
+    configure_mounts ""
+    at 1 sh -c 'mkdir /mnt/q/site; touch /mnt/q/site/page /mnt/q/app.conf'
+    for i in 4 5; do
+        on_disk "$i" <<SCRIPT
+echo '$(manual 'Path units' 1)' >/etc/systemd/system/app.path
+printf '%s\n' '[Service]' 'ExecStart=cp /mnt/q/app.conf /run/seen' >/etc/systemd/system/app.service
+systemctl enable app.path
+echo '$(manual 'Path units' 2)' >>/etc/fstab
+SCRIPT
+    done
+    for text in first second; do
+        boot 4 5
+        path_units_work "$text"
+        at 5 systemctl restart quorumfs@q
+        path_units_work "$text-restarted"
+        shut_down 4 5
+    done
+    on_disk 5 <<<': >/etc/fstab'
 }
 
 @test "hosts that boot after the replicas start with the changes that they have missed" {

@@ -188,7 +188,7 @@ kill_service() { kill -9 "$(program_of "$(pgrep -P "$1")")"; }
     for i in "$T"/done.*; do
         sort -c -k 2 -n "$i"
     done
-    sync "$A"
+    sync -d "$A"
     lists "$A/jobs"
 }
 
@@ -209,7 +209,7 @@ kill_service() { kill -9 "$(program_of "$(pgrep -P "$1")")"; }
     wait_for 2 is_free
     # The job fails once, then succeeds.
     run ! work-queue.sh work "$B/jobs" false
-    sync "$A"
+    sync -d "$A"
     lists "$A/jobs" job-0000000000
     work-queue.sh work "$B/jobs" sh -c 'cat >"$T/did"'
     has "$T/did" hard

@@ -52,7 +52,7 @@ WAYS = [
     Way('gen >> f', wanted=OLD + NEW),
     Way('exec > f || exit; at open; echo "$NEW" || exit; at write'),
     Way('gen | tee f > /dev/null', is_safe=True),
-    Way('gen > f && sync f', is_safe=True),
+    Way('gen > f && sync -d f', is_safe=True),
     Way('gen > f && later && sync f', is_safe=True),
     Way('gen > f.new && mv f.new f', is_safe=True),
     Way('gen > f.new; later; mv f.new f', is_safe=True, phases=['open', 'write']),

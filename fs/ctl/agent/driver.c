@@ -287,7 +287,7 @@ static enum agent_result wait_for_mount(struct context *context)
     CHECK(setenv("QUORUMFS_MOUNT", context->ctl->mount, /* overwrite */ 1) == 0);
     context->shell.timeout_ms = 0;
     enum agent_result result =
-        context_run(context, "sync", "until sync \"$QUORUMFS_MOUNT\"; do sleep 1; done");
+        context_run(context, "sync", "until sync -d \"$QUORUMFS_MOUNT\"; do sleep 1; done");
     context->shell.timeout_ms = options->timeout_ms;
     return result == AGENT_FAILED ? AGENT_CANCELED : result;
 }

@@ -47,7 +47,7 @@ static enum err result_of(struct task *task, enum err err)
     return is_open ? take_error(task->handle, ops_tid(task)) : err;
 }
 
-/* `cmd > f && sync f` opens the file anew, so the loss of another open file counts too. The mount knows by now whether
+/* `cmd > f && sync -d f` opens the file anew, so the loss of another open file counts too. The mount knows by now whether
  * another host has changed the file since. */
 static void finish_sync(struct task *task, enum err err)
 {
