@@ -48,7 +48,7 @@ export TIER
 export QUORUMFS_HOST_CONF=/nonexistent
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # Long tests mostly wait, about three quarters of their time.
 # These files start first, so that no long one runs alone at the end. The others follow by their size.
-longest='kernel/debian cluster/packages cluster/containers tidy clients/troubles clients/differential clients/import clients/words
+longest='tests/rights kernel/debian cluster/packages cluster/containers tidy clients/troubles clients/differential clients/import clients/words
     clients/kazoo cluster/boot cluster/units cluster/page mount/posix mount/recipes mount/programs. promises/ cluster/turns
     cluster/network cluster/freeze cluster/faults cluster/slow. clients/pipeline sim/sim'
 
@@ -275,12 +275,8 @@ export UBSAN_OPTIONS="${UBSAN_OPTIONS:-print_stacktrace=1}"
 export ASAN_OPTIONS="verify_asan_link_order=0:${ASAN_OPTIONS:-}"
 # Each bats file gets its own mount namespace. Otherwise a test that makes one would copy the mounts of the other files,
 # and keep them alive after their unmount. Without the right to make one, no test can do that.
-export OWN_MOUNTS="unshare --mount --propagation slave"
-$OWN_MOUNTS true 2>/dev/null || OWN_MOUNTS=
-export CANNOT_MOUNT=
-if [ -z "$OWN_MOUNTS" ] || [ ! -c /dev/fuse ] || ! (: <>/dev/fuse) 2>/dev/null; then
-    CANNOT_MOUNT='needs root and /dev/fuse'
-fi
+export OWN_MOUNTS="unshare --mount --propagation slave" CANNOT_MOUNT=
+$OWN_MOUNTS true 2>/dev/null || OWN_MOUNTS='' CANNOT_MOUNT=yes
 
 # Sorts test files: first those in $longest, in that order, then the bats files with the most lines.
 longest_first()
@@ -306,9 +302,6 @@ files_of_all()
 # run_files JOBS: runs the files named on standard input, JOBS at a time.
 run_files() { tr '\n' '\0' | xargs -0 -r -n 1 -P "$1" "$0" --file "$results"; }
 
-# skip_files NAME REASON: notes the tests of the bats files on standard input as skipped.
-skip_files() { sed 's/+[a-z_]*$//' | sort -u | xargs -r grep -h '^@test ' | sed "s|.*|$2|" >"$results/$1.skips"; }
-
 # Prints each reason for a skip once. In CI, it counts the unexpected ones as failures.
 tell_skips()
 {
@@ -326,9 +319,8 @@ tell_skips()
 long=
 short=
 for kind in $kinds; do
-    case $kind${CANNOT_MOUNT:+!} in
-    mount! | promises! | name_cache!) files_of_all "$kind" | skip_files "$kind" "$CANNOT_MOUNT" ;;
-    unit* | raft* | sanitized* | fuzz*) short="$short $kind" ;;
+    case $kind in
+    unit | raft | sanitized | fuzz) short="$short $kind" ;;
     *) long="$long $kind" ;;
     esac
 done

@@ -5,6 +5,8 @@
 #
 # bats file_tags=large
 
+load lib/rights
+
 setup()
 {
     mkdir -p "$BATS_TEST_TMPDIR"/tests/{cluster,mount,raft,unit}
@@ -56,7 +58,7 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
 }
 
 @test "a test file does not see the mounts of another that runs at the same time" {
-    unshare --mount true || skip "needs root and /dev/fuse"
+    needs_namespaces
     mkdir folder
     mkfifo mounted looked
     add_test a '' 'mount -t tmpfs tmpfs folder; touch folder/file; echo >mounted; read -r _ <looked; umount folder'
@@ -100,13 +102,18 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
     CI=true run -0 tests/run.sh cluster
 }
 
-@test "without /dev/fuse the tests of mounts are left out" {
-    unshare --mount true || skip "needs root and /dev/fuse"
-    add_test a '' true
-    add_test b '' false
-    mv tests/cluster/b.bats tests/mount
-    run -0 unshare --mount sh -c 'mount --bind tests/run.sh /dev/fuse && tests/run.sh cluster mount'
-    [[ $output == *"1 skipped: needs root and /dev/fuse"*"1 passed, 0 failed" ]]
+@test "a test is skipped only for a right that it lacks, and the summary says how to get that right" {
+    local right
+    needs_machine
+    cp -r "$BATS_TEST_DIRNAME/lib" tests
+    echo 'load ../lib/rights' >tests/cluster/a.bats
+    for right in root namespaces fuse network machine; do
+        add_test a '' "needs_$right"
+    done
+    run -0 "$BATS_TEST_DIRNAME/restricted.py" docker tests/run.sh cluster
+    [[ $output == *"1 skipped: needs FUSE; give a container --device /dev/fuse"*"1 passed, 0 failed" ]]
+    run -0 "$BATS_TEST_DIRNAME/restricted.py" docker-fuse tests/run.sh cluster
+    [[ $output == *"--cap-add NET_ADMIN"*"--privileged"*"3 passed, 0 failed" ]]
 }
 
 @test "a signal during the first test fails all tests of the file" {

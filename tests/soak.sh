@@ -35,6 +35,8 @@ upgrade      tests/upgrade.sh
 packages     make -j "$(nproc)" all && tests/bats.bash tests/release/upgrade.bats
 release      tests/bats.bash tests/release/reproducible.bats
 workflow     tests/workflow.sh && make -j "$(nproc)" build/release/tests/cluster/free_ports && tests/bats.bash tests/release/workflow.bats
+rights       tests/rights.sh
+coreutils    tests/coreutils.sh
 libfuse      tests/libfuse.sh
 kubernetes   make -j "$(nproc)" all && tests/kubernetes.sh
 troubles     export ONLY=clients/troubles && make check && CLIENTS_AGAINST=zookeeper make check

@@ -82,7 +82,7 @@ add_key() { ctl 1 key add "$@" --output "$T/$1.key"; }
 }
 
 @test "the manual's setting and command tell who has deleted a file, and no name can forge a field" {
-    needs_root
+    needs_fuse
     PAGE=audit A=
     SETTINGS=$(recipe 'Who deleted this file?' 1) start_ensemble 1
     add_key web1

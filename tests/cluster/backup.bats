@@ -173,7 +173,7 @@ tree_of()
 }
 
 @test "an admin key gets a snapshot only through the data folder, and not from that of another replica" {
-    needs_root
+    needs_namespaces
     start_ensemble 1
     ctl 1 key add --admin admin >"$T/admin.key"
     chmod 600 "$T/admin.key"

@@ -103,7 +103,7 @@ both_lack()
 @test "--check refuses a disk without the space or the inodes for a start" {
     write_configs 1
     mkdir "$T/disk"
-    needs_root
+    needs_namespaces
     mount -t tmpfs -o size=64k,nr_inodes=100 tmpfs "$T/disk"
     DISKS+=("$T/disk")
     configure 1 data "$T/disk/data"
@@ -176,7 +176,7 @@ both_refuse_tree()
 }
 
 @test "--check refuses addresses that are in use, are not local or cannot be created" {
-    needs_root
+    needs_namespaces
     write_configs 1
     configure 1 peer_listen "127.0.0.1:${PEER_PORTS[1]}"
     in_background python3 -c '
@@ -220,7 +220,7 @@ while True: u.accept()' "$T/taken" "${CLIENT_PORTS[1]}" "${PEER_PORTS[1]}"
 check_offline() { unshare -n sh -c 'ip link set lo up && exec "$@"' - quorumd --check --config "$1"; }
 
 @test "a member's name that does not resolve is an error before the first start, and a warning later" {
-    needs_root
+    needs_namespaces
     write_configs 1
     { cat "$T/1/conf" && echo "2 = no-such-host.invalid:2888"; } >"$T/bad"
     fails 1 '*member 2: cannot resolve no-such-host.invalid*' check_offline "$T/bad"

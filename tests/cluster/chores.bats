@@ -93,7 +93,7 @@ start_hosts()
 }
 
 @test "the manual's HTTP port serves no file, and a replica warns if that is not decided" {
-    needs_root
+    needs_network
     PAGE=monitoring A=
     write_configs 1
     sed -i '/^http = /d' "$T/1/conf"
@@ -147,7 +147,7 @@ start_hosts()
         in_background installed/quorumfs --file 1/etc/quorumfs/mounts/q --foreground
         mount_comes a $!
     }
-    needs_root
+    needs_fuse
     HOST=1 other_unit
     wait_for 20 grep upgraded nginx/conf
 

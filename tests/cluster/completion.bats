@@ -48,7 +48,7 @@ long_options() { sed -nE 's/^ +(-., )?(--[a-z-]+).*/\2/p' | sort; }
 }
 
 @test "every mount option that is offered is accepted" {
-    needs_root
+    needs_fuse
     local option options
     ln -s "$QUORUMFS_BIN/quorumfs" "$BATS_TEST_TMPDIR/mount.quorumfs"
     options=$(offers "quorumfs -o ")

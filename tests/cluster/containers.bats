@@ -15,7 +15,7 @@ IMAGE=localhost/quorumfs
 setup_file()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
-    needs_root
+    needs_machine
     ensemble_setup
     start_container_host
     build_packages

@@ -10,7 +10,6 @@ demo_ports() { free_ports 1 0 1 2 707 708 709 710 711 712; } # every port that u
 setup()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "sanitizers are slow"
-    needs_root
     unset SUDO_UID SUDO_GID
     unset RUN # Never use the developer's own ensemble.
     ensemble_setup
@@ -33,6 +32,7 @@ up() { "${ON_KERNEL[@]}" "$BATS_TEST_DIRNAME/../../packaging/demo/up.sh" 3>&- 8>
 down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
 
 @test "make up starts three replicas and two mounts and reports them; make down stops them and keeps the data" {
+    needs_fuse
     prints "*$PORT, $((PORT + 1)), $((PORT + 2))*" up
     for i in 0 1 2; do
         quorumctl --server "127.0.0.1:$((PORT + i))" status
@@ -66,6 +66,7 @@ down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
 }
 
 @test "the commands that make up prints work as they stand" {
+    needs_fuse
     run -0 up
     sed -n 's/^    //p' <<<"$output" >"$T/commands"
     [ "$(wc -l <"$T/commands")" -ge 5 ]
@@ -84,6 +85,7 @@ down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
 examples_hold()
 {
     local i count expected printed
+    needs_fuse
     run -0 up
     mkdir -m 777 "$T/examples"
     ln -s "$RUN" "$T/examples/run"
@@ -118,8 +120,9 @@ first_examples_hold()
 }
 
 @test "without permission to mount, make up keeps the replicas, and prints commands that work" {
+    needs_root
     ON_KERNEL=(setpriv --bounding-set -sys_admin)
-    prints 'Nothing is mounted*CAP_SYS_ADMIN*' up
+    prints 'Nothing is mounted*--cap-add SYS_ADMIN*' up
     { sed -n 's/^    //p' <<<"$output"; echo 'kill $!'; } >"$T/commands"
     prints '*v1*I have the lock*port 80' sh -e "$T/commands"
 }
@@ -134,6 +137,7 @@ first_examples_hold()
 
 # bats test_tags=large
 @test "sudo make up does not give away a directory that has other files" {
+    needs_fuse
     mkdir -p "$RUN/other"
     SUDO_UID=4321 SUDO_GID=4321 up
     prints 0 stat -c %u "$RUN"
@@ -164,6 +168,7 @@ first_examples_hold()
 # bats file_tags=large
 
 @test "make screenshot pictures a deploy on a demo of its own, and leaves nothing behind" {
+    needs_fuse
     mkdir "$T/temporary"
     TMPDIR=$T/temporary timeout 400 "$BATS_TEST_DIRNAME/../screenshot.py" "$T/page.png" 3>&- 8>&-
     prints PNG dd if="$T/page.png" bs=1 skip=1 count=3 status=none
@@ -181,6 +186,7 @@ first_examples_hold()
 }
 
 @test "two concurrent runs of make up start one ensemble" {
+    needs_fuse
     up >"$T/first" 2>&1 &
     first=$!
     up >"$T/second" 2>&1
@@ -219,6 +225,7 @@ time.sleep(1000)"
 }
 
 @test "a demo with data refuses other ports, and keeps its data if a start fails" {
+    needs_fuse
     up
     echo v1 >"$RUN/a/conf"
     down

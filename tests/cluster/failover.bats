@@ -70,7 +70,7 @@ JOB=': >"$0"; exec sleep 1000'
 # mount_first OPTION...: mounts $T/a through the socket of replica 1 alone.
 mount_first()
 {
-    needs_root
+    needs_fuse
     mkdir "$T/a"
     quorumfs -f "$@" "unix:$T/1/sock" "$T/a" >>"$T/a.log" 2>&1 </dev/null 3>&- 8>&- &
     mount_comes a $!
@@ -141,7 +141,7 @@ in_network() { echo "nsenter -n -t $NETWORK"; }
 
 # bats test_tags=large
 @test "an agent without a key warns on the loopback address too, if the other replicas are remote" {
-    needs_root
+    needs_network
     in_background unshare -n sh -ec "ip link set lo up; ip address add 192.0.2.1 dev lo; $JOB" "$T/network"
     NETWORK=$!
     wait_for 20 test -e "$T/network"

@@ -11,7 +11,7 @@ load ../lib/route
 setup_file()
 {
     [ -n "${QUORUMFS_STATIC:-}" ] || skip "needs the static programs"
-    needs_root
+    needs_machine
     ensemble_setup
     export T
     "$BATS_TEST_DIRNAME/../../packaging/static/pack.sh" "$QUORUMFS_STATIC" "$T/dist" tar

@@ -12,7 +12,7 @@ load ../lib/route
 setup_file()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
-    needs_root
+    needs_machine
     ensemble_setup
     export T
     build_packages

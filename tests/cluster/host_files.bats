@@ -84,7 +84,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 
 # bats test_tags=large
 @test "permissions = tree warns, follows a chgrp, and keeps attributes and a rendered secret" {
-    needs_root
+    needs_namespaces
     own conf -m 600
     own secret -m 640 -g 34
     setfattr -n user.note -v kept "$T/etc/conf"
@@ -142,7 +142,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 }
 
 @test "only the check sees a new place, beside the host's other names, and a table that it compiles there stays" {
-    needs_root
+    needs_namespaces
     own sub/other -m 644
     ln -s sub/other "$T/etc/link"
     chmod 751 "$T/etc"
@@ -158,7 +158,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 # bats file_tags=large
 
 @test "a check sees a new place in the root directory" {
-    needs_root
+    needs_namespaces
     place=/quorumfs-test-$$
     cd "$T"
     in_background quorumctl --server "unix:$T/1/sock" watch /config/app --install $place --state state \
@@ -168,7 +168,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 }
 
 @test "a file replaces a dangling link after its check, and a directory waits for the link's target" {
-    needs_root
+    needs_namespaces
     mkdir "$T/etc"
     ln -s ../missing "$T/etc/conf"
     ln -s ../volume "$T/etc/dir"
@@ -182,7 +182,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 }
 
 @test "a failed check changes no file of the host, however large, and what a good one writes is installed" {
-    needs_root
+    needs_namespaces
     for name in large uploads/{large,deep/small,deep/opened,removed} sockets/small; do
         own "$name" -m 644
     done
@@ -200,7 +200,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 }
 
 @test "a check can write a large excluded file, but the host's stays the same" {
-    needs_root
+    needs_namespaces
     own app.log -m 644
     truncate -s 5M "$T/etc/app.log"
     before=$(cksum "$T/etc/app.log")
@@ -212,7 +212,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 }
 
 @test "a large directory that cannot have an overlay is read-only for the check, with the mounts in it" {
-    needs_root
+    needs_namespaces
     own uploads/large -m 644
     truncate -s 5M "$T/etc/uploads/large"
     mkdir "$T"/{volume,etc/uploads/volume}
@@ -226,7 +226,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 
 # Asserts a row of docs/known-faults.md. Once the check passes, expect "applied" and delete that row.
 @test "known fault: a check cannot rename a file over one that lies beside a missing place" {
-    needs_root
+    needs_namespaces
     own conf.db -m 644
     WATCHED=/config/app/conf PLACE=etc/conf start 'check = cp etc/conf etc/conf.tmp && mv etc/conf.tmp etc/conf.db'
     reports '.state == "refused" and (.output | test("busy"))'
@@ -265,7 +265,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 }
 
 @test "a check that fails or is killed leaves no directory on the host" {
-    needs_root
+    needs_namespaces
     for path in /config/app{,/conf}; do
         WATCHED=$path PLACE=etc/deep/name start 'check = kill -KILL $PPID'
         wait "$AGENT" || true
@@ -316,7 +316,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 }
 
 @test "a file that replaces a symlink of the host is no wider than the link's target" {
-    needs_root
+    needs_namespaces
     own ../secret -m 600 -o 12 -g 34
     mkdir -p "$T/etc"
     ln -s ../secret "$T/etc/rendered"

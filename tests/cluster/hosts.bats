@@ -18,7 +18,7 @@ all_list()
 
 # bats test_tags=large
 @test "the list, the status and the metrics show the options of mounts, and a reload or remount names unused ones" {
-    needs_root
+    needs_fuse
     start_ensemble 3
     wait_for 20 has_level 1 14
     OPTIONS='-o name=web1,stop_jobs,session_timeout=60' mount_tree a 1

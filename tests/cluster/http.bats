@@ -232,7 +232,7 @@ delayed() { echo "env ASAN_OPTIONS=detect_leaks=0 strace -D -o $T/calls -e trace
 }
 
 @test "a replica runs when the default HTTP port is taken, but a configured port must be free" {
-    needs_root
+    needs_network
     sed "/^http/d; s|$SHARED/1|$T/own|; /^[23] =/d" "$SHARED/1/conf" >"$T/conf"
     cat >"$T/both" <<'SCRIPT'
 ip link set lo up

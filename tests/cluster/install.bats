@@ -5,6 +5,8 @@
 #
 # bats file_tags=large
 
+load ../lib/rights
+
 setup()
 {
     cd "$BATS_TEST_DIRNAME/../.." || return 1
@@ -32,7 +34,7 @@ $T/root/usr/local/bin/other" ]
 }
 
 @test "with another PREFIX, or not as root, install leaves /sbin and systemd alone and says so" {
-    unshare --mount true || skip "needs root and /dev/fuse"
+    needs_namespaces
     local before
     before=$(links_of_this_machine)
     PREFIX=$T/opt run packaging/install.sh install
@@ -127,7 +129,7 @@ rocksdb_of()
 }
 
 @test "a user who cannot write to the prefix is told of PREFIX" {
-    [ "$EUID" -eq 0 ] || skip "needs root"
+    needs_root
     mkdir -m 555 "$T/closed"
     PREFIX=$T/closed/local run -1 setpriv --bounding-set -dac_override packaging/install.sh install
     [[ $output == *'cannot write to'*PREFIX=* ]]

@@ -289,7 +289,7 @@ peer_address_beside()
 listens_for_peers() { nsenter --net --target "$1" ss -Hltn 'sport = 2888' | awk '{ print $4 }' | grep . >"$T/address"; }
 
 @test "a replica whose name has a loopback address listens on all addresses, unless all members are on its host" {
-    needs_root
+    needs_namespaces
     write_configs 2
     peer_address_beside 192.0.2.1
     prints 0.0.0.0:2888 cat "$T/address"

@@ -9,7 +9,7 @@ load ../lib/cluster
 with_own_names() { echo "unshare --mount sh -e $T/with-names"; }
 
 @test "a replica that restarts while only its own name is known joins the others again" {
-    needs_root
+    needs_namespaces
     write_configs 2
     sed -i -E 's/^([12]) = 127.0.0.1/\1 = replica\1.test/' "$T"/[12]/conf
     echo '127.0.0.1 replica1.test replica2.test' >"$T/hosts"

@@ -13,7 +13,7 @@ setup_file()
 {
     local tool package
     [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
-    [ "$EUID" -eq 0 ] || skip "needs root"
+    needs_machine
     for tool in dpkg-buildpackage dh debconf-updatepo lintian; do
         command -v "$tool" || skip "$tool is missing"
     done

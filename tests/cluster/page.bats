@@ -104,7 +104,7 @@ tree_has() { curl -sfG --data-urlencode "path=$1" "http://${HTTP[1]}/tree" | is_
 own_network() { echo "nsenter --net=/proc/$NETWORK/ns/net"; }
 
 @test "the page names keys only on the loopback interface" {
-    unshare -n true || skip "needs a network namespace"
+    needs_network
     in_background unshare -n sh -c 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && : >"$1" && exec sleep 1000' - "$T/up"
     NETWORK=$!
     wait_for 10 test -e "$T/up"

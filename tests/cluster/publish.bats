@@ -25,7 +25,7 @@ SCRIPT
 }
 
 @test "the images are saved on an overlay, and the release is public only when it has its files and its image" {
-    needs_root
+    needs_machine
     use_github 1.2.3
     start_container_host
     build_small_images

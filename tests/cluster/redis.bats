@@ -40,7 +40,7 @@ add_host()
 setup_file()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
-    needs_root
+    needs_machine
     ensemble_setup
     export T
     start_machine_host

@@ -73,7 +73,7 @@ release_is_refused()
 }
 
 @test "the archive runs make up without git, and its programs have the version of the release" {
-    needs_root
+    needs_fuse
     local version port
     [ "$QUORUMFS_BIN" -ef "$SOURCES/build/release/bin" ] || skip "needs the ordinary build"
     enter_new_repository "$T/clone"

@@ -22,7 +22,7 @@ has_role() { wait_for 20 prints "$1" cat "$T/etc/conf" && wait_for 20 q rollout 
 
 begin_as_primary()
 {
-    needs_root
+    needs_namespaces
     version conf.qtmpl '{{ role }}' .qvalues 'role = replica\n[db1]\nrole = primary\n[web*]\nrole = web'
     send --no-hosts
     boot_as db1 a

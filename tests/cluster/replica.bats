@@ -111,7 +111,7 @@ start_fails()
 }
 
 @test "a port in use, a folder in use or an unwritable folder gives one line and status 1" {
-    needs_root
+    needs_namespaces
     start_ensemble 1
     mkdir "$T/2" "$T/3" "$T/ro"
     echo file >"$T/plain"

@@ -17,7 +17,7 @@ q() { at 1 quorumctl "$@"; }
 setup_file()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
-    needs_root
+    needs_machine
     ensemble_setup
     export T
     start_machine_host

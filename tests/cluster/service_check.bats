@@ -13,7 +13,7 @@ SERVICE_UID=64123
 setup()
 {
     ensemble_setup
-    needs_root
+    needs_network
     umask 022
     ROOT=$T/root UNIT=systemd/system/quorumd.service
     mkdir -p "$ROOT"/{etc/quorumfs,"usr/lib/$UNIT.d",var/lib,run/{quorumfs,user/0},srv/data} "$T/changes"

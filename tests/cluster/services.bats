@@ -85,7 +85,7 @@ start_nginx()
 setup_file()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
-    needs_root
+    needs_machine
     ensemble_setup
     export T
     start_machine_host

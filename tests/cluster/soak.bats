@@ -16,11 +16,11 @@ soak()
 }
 
 @test "three replicas survive random faults of all kinds" {
-    needs_root
+    needs_machine
     soak 6
 }
 
 @test "five replicas survive random faults of all kinds" {
-    needs_root
+    needs_machine
     SOAK_REPLICAS=5 soak 6
 }

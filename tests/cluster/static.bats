@@ -19,7 +19,7 @@ setup_file()
 }
 
 @test "the archive does the main job in a root that has only busybox" {
-    needs_root
+    needs_machine
     mkdir -p "$T"/root/{archive,bin,dev,etc,proc,sbin,tmp}
     tar -C "$T/root/archive" --strip-components=1 -xf "$OFFERED"/*.tar.gz
     cp /usr/local/lib/quorumfs-tests/busybox/bin/busybox "$T/root/bin"
@@ -73,7 +73,7 @@ setup_file()
 }
 
 @test "the deb and the RPM need no library, install, upgrade and leave no program behind" {
-    needs_root
+    needs_machine
     prints '' dpkg-deb --field "$OFFERED"/*.deb Depends
     not grep -v -e ^rpmlib -e ^/bin/sh <(rpm --dbpath "$T/rpm" --query --requires --package "$OFFERED"/*.rpm)
     export T

@@ -12,7 +12,7 @@ load ../lib/machine_copy
 setup_file()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
-    [ "$EUID" -eq 0 ] || skip "needs root"
+    needs_machine
     build_packages
     export OFFERED=$DEBS
 }

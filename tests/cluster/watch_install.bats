@@ -95,7 +95,7 @@ rejects()
 }
 
 @test "a large directory of the host keeps its rights if the check renders a file into it" {
-    needs_root
+    needs_namespaces
     install -d -m 750 -o 12 -g 34 "$T/etc/private"
     truncate -s 5M "$T/etc/private/large"
     settle 'check = cd "$QUORUMFS_DIR" && cp conf private/rendered'
@@ -210,7 +210,7 @@ rejects()
 }
 
 @test "a full disk changes no file, and the change arrives when there is room" {
-    needs_root
+    needs_namespaces
     mkdir "$T/etc"
     echo 'mount -t tmpfs -o size=256k tmpfs etc && exec quorumctl "$@"' >"$T/small"
     PROGRAM='unshare --mount sh small' settle
@@ -272,7 +272,7 @@ rejects()
 }
 
 @test "a host counts as waiting while a full disk holds up the rotation of a secret" {
-    needs_root
+    needs_namespaces
     mkdir "$T/etc"
     echo 'mount -t tmpfs -o size=256k tmpfs etc && exec quorumctl "$@"' >"$T/small"
     echo 'password = old' >"$T/values"
@@ -289,7 +289,7 @@ rejects()
 }
 
 @test "a host rolls a change back although the disk has filled up meanwhile" {
-    needs_root
+    needs_namespaces
     mkdir "$T/disk"
     cat >"$T/small" <<'SCRIPT'
 mount -t tmpfs -o size=1m tmpfs disk && mkdir disk/etc || exit
@@ -397,7 +397,7 @@ SCRIPT
 }
 
 @test "with the system calls of RHEL 7, a watch installs, ends a hanging command and goes back" {
-    needs_root
+    needs_namespaces
     program=${QUORUMFS_STATIC:-}/quorumctl
     [ -x "$program" ] || program=$QUORUMFS_BIN/quorumctl
     PROGRAM="$QUORUMFS_TESTS/mount/older_kernel rhel7 $program" settle 'command-timeout = 5' 'check = true' \

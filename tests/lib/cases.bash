@@ -8,8 +8,8 @@ load ../lib/ensemble
 
 setup()
 {
-    needs_root
     ensemble_setup
+    needs_fuse
 }
 
 teardown() { ensemble_teardown; }

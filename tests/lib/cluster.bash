@@ -246,7 +246,7 @@ written_bytes() { python3 -ISc 'import sys; print(len(open(sys.argv[1], "rb").re
 on_small_disk()
 {
     local i
-    needs_root
+    needs_loop_device
     for i in "${@:2}"; do
         mkdir "$T/disk$i"
         truncate -s "$1M" "$T/image$i"

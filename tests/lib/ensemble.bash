@@ -10,10 +10,12 @@
 #   mount_tree a 1 2 3;  echo x > "$T/a/f"
 
 : "${QUORUMFS_BIN:?run by make check}"
+# shellcheck source=tests/lib/rights.bash
+. "${BASH_SOURCE[0]%/*}/rights.bash"
 
 # Prefer Debian's programs, which packaging/deps.sh has installed: a wrapper that chooses between versions of python3
-# takes half a second for each call.
-PATH=/usr/sbin:/usr/bin:/sbin:/bin:$PATH
+# takes half a second for each call. COREUTILS is a directory with other ones, from tests/coreutils.sh.
+PATH=${COREUTILS:+$COREUTILS:}/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 
 # Milliseconds that are added to each promised time, because other tests use the processors too. On an idle machine:
 # BUSY_MS=0. SLOWNESS multiplies this and the timeouts of wait_for; run.sh sets it for sanitizers and emulators.
@@ -31,13 +33,6 @@ export BUSY_MS="${BUSY_MS:-$((3000 * ${SLOWNESS:-1}))}"
 # pause SECONDS: sleeps without starting a process.
 pause() { read -r -t "$1" -u "$IDLE" || true; }
 
-# In a plain container root lacks the rights that these tests need, so run.sh probes them and sets CANNOT_MOUNT.
-needs_root()
-{
-    [ "$EUID" -eq 0 ] || skip "needs root and /dev/fuse"
-    [ -z "${CANNOT_MOUNT:-}" ] || skip "$CANNOT_MOUNT"
-}
-
 ensemble_setup()
 {
     T=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-test.XXXXXX")
@@ -53,6 +48,7 @@ ensemble_setup()
 ensemble_teardown()
 {
     local i
+    declare -p MOUNT_PIDS &>/dev/null || return 0 # The test was skipped before its setup.
     if [ -z "${BATS_TEST_COMPLETED:-}" ]; then
         tail -n 5 "$T"/[0-9]*/log "$T"/*.log 2>/dev/null || true
     fi
@@ -383,7 +379,7 @@ mount_tree()
 {
     local name=$1
     shift
-    needs_root
+    needs_fuse
     is_mounted "$name" || mkdir -p "$T/$name" # stat of a dead mount fails
     # shellcheck disable=SC2086 # words are wanted
     "$QUORUMFS_BIN/quorumfs" -f ${OPTIONS:-} "$(servers "$@")" "$T/$name" \
@@ -394,8 +390,9 @@ mount_tree()
 # mount_comes NAME PID: records PID as the holder of the mount and waits until the mount is served.
 mount_comes()
 {
-    MOUNTS+=("$1")
     HOLDERS[$1]=$2
+    needs_fuse
+    MOUNTS+=("$1")
     wait_for 20 is_served "$1"
 }
 

@@ -14,7 +14,6 @@ setup()
     export ASAN_OPTIONS=detect_leaks=0 # The leak check cannot stop threads across pid namespaces.
     unset QUORUMFS_HOST_CONF # Each host has its own /etc.
     ensemble_setup
-    needs_root
     netns_setup 3
     HOST=() # for each host number, the pid of the process that holds the host's namespaces
     mkdir "$T/bin"

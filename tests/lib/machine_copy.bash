@@ -5,6 +5,8 @@
 # Runs a script in a private copy of this machine: `load ../lib/machine_copy`. $T is the directory of the test. The copy sees
 # the directory $OFFERED as /mnt/debs.
 
+load ../lib/rights
+
 # Timeout for one test machine, in seconds. It only catches hangs: dpkg alone may take more than a minute while other
 # tests run.
 export MACHINE_SECONDS=600
@@ -51,6 +53,8 @@ SCRIPT
 # when it ends. A stand-in for systemctl records its arguments.
 on_a_new_machine()
 {
+    needs_machine
+    needs_network
     save_script
     unshare --mount --pid --net --fork --kill-child bash -e -c '
         prepare_machine
@@ -77,6 +81,8 @@ in_own_cgroup()
 # if the script fails.
 on_a_booted_machine()
 {
+    needs_machine
+    needs_network
     save_script
     : >"$T/console"
     cat >"$T/script.service" <<UNIT

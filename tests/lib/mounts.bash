@@ -33,6 +33,12 @@ mounts_setup()
     mount_both
 }
 
+setup_file()
+{
+    needs_fuse
+    share_ensemble 3
+}
+
 setup() { mounts_setup; }
 
 # Under tests/kernel/debian.sh, SHARED is already set and one replica serves all files, so a file starts none.
@@ -45,7 +51,7 @@ fi
 # shellcheck disable=SC2317 # bats calls them
 own_replicas()
 {
-    setup_file() { :; }
+    setup_file() { needs_fuse; }
     teardown_file() { :; }
     setup() { ensemble_setup && export_folders; }
 }
@@ -68,6 +74,8 @@ mount_with_key()
 # mount_other NAME ARGUMENT...: runs mount(8) for $T/NAME. The teardown unmounts it before the earlier mounts.
 mount_other()
 {
+    needs_namespaces
+    [[ $* != *'-o loop'* ]] || needs_loop_device
     mkdir -p "$T/$1"
     mount "${@:2}" "$T/$1"
     MOUNTS=("$1" "${MOUNTS[@]}")

@@ -20,7 +20,7 @@
 # shellcheck disable=SC2034 # PREFIX: start_replica uses it
 netns_setup()
 {
-    needs_root
+    needs_network
     NETNS=quorumfs-$$-$RANDOM
     NETNS_COUNT=$1
     local i

@@ -8,6 +8,8 @@
 
 start_container_host()
 {
+    needs_machine
+    needs_network
     local files processes
     files=$(ulimit -n) processes=$(ulimit -u)
     processes=${processes/unlimited/-1}

@@ -132,6 +132,7 @@ overlay()
 }
 
 @test "an unnamed file accepts an ACL, and keeps it and its file handle on all hosts when it is linked" {
+    needs_capability DAC_READ_SEARCH
     python <<'PYTHON'
 def by_handle():
     sync(B)

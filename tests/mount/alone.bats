@@ -85,6 +85,7 @@ has_recorded() { [ "$(recorded "$1")" -ge "$2" ]; }
 }
 
 @test "with bg a start returns without replicas and mounts later, once; the bare mount point refuses writes" {
+    needs_capability LINUX_IMMUTABLE
     local starts=() i
     write_configs 1
     mkdir "$T/disk"

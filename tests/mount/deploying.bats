@@ -54,7 +54,7 @@ site() { echo "server { listen 80; $1 }" >nginx/sites-available/default; }
 
 # bats test_tags=large
 @test "the page takes a git checkout to nginx on five hosts" {
-    [ "$EUID" -eq 0 ] || skip "needs root"
+    needs_fuse
     HOSTS=() WATCHES=() PATH=$QUORUMFS_BIN:$PATH
     start_ensemble 1
     mount_tree a 1

@@ -12,7 +12,7 @@ load ../lib/ensemble
 
 setup()
 {
-    needs_root
+    needs_fuse
     ensemble_setup
 }
 

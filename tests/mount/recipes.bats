@@ -77,7 +77,6 @@ make_repository()
 }
 
 @test "GnuPG signs on two hosts in turn with one key ring, without /run/user" {
-    [ "$(id -u)" -eq 0 ] || skip "needs root"
     two_hosts
     follow GnuPG 1
     mkdir "$T/home-a" "$T/home-b"
@@ -131,7 +130,6 @@ indexed()
 }
 
 @test "updatedb leaves the tree out" {
-    [ "$(id -u)" -eq 0 ] || skip "needs root"
     two_hosts
     touch "$A/needle" "$T/needle"
     sync "$B"
@@ -171,7 +169,6 @@ proxies_show()
 }
 
 @test "two proxies take a renewed certificate, and refuse one with another key" {
-    [ "$EUID" -eq 0 ] || skip "needs root"
     local section='Certificates for several proxies'
     two_hosts
     wait_for 10 grep -q event=feature_level_raised "$T/1/log"
@@ -228,7 +225,6 @@ visit()
 }
 
 @test "a PHP session counts each request, whichever host gets it" {
-    [ "$EUID" -eq 0 ] || skip "needs root"
     local section='Sessions behind a load balancer' name i visitors=()
     two_hosts
     ctl 1 key add web --output "$T/etc/host.key"

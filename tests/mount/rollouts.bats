@@ -14,7 +14,7 @@ RELEASED=$BATS_TEST_DIRNAME/../cluster/watch-0.3.0
 
 setup()
 {
-    [ "$(id -u)" -eq 0 ] || skip "needs root"
+    needs_fuse
     ensemble_setup
     export_folders
     WATCHERS=() SERVERS=() LOADS=()

@@ -8,7 +8,7 @@ load ../lib/ensemble
 
 setup()
 {
-    needs_root
+    needs_fuse
     ensemble_setup
 }
 

@@ -16,6 +16,7 @@ teardown() { ensemble_teardown; }
 
 play()
 {
+    needs_fuse
     write_configs 3
     chmod 755 "$T"
     # The test unmounts these itself, unless it is killed.
