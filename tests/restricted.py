@@ -6,7 +6,7 @@ Runs the command with the rights of a newcomer. It must be started by root, with
 
     docker        root in a container with Docker's defaults
     docker-fuse   the same with --device /dev/fuse --cap-add SYS_ADMIN
-    user          the user 4321, without /dev/fuse
+    user          the user nobody, without /dev/fuse
     user-fuse     that user, with /dev/fuse
 """
 import ctypes
@@ -17,7 +17,7 @@ import subprocess
 import sys
 
 SETTINGS = ('docker', 'docker-fuse', 'user', 'user-fuse')
-USER = 4321
+USER = 65534  # fusermount3 refuses a user without a name.
 DOCKER_CAPABILITIES = ['audit_write', 'chown', 'dac_override', 'fowner', 'fsetid', 'kill', 'mknod', 'net_bind_service',
                        'net_raw', 'setfcap', 'setgid', 'setpcap', 'setuid', 'sys_chroot']
 # Docker's filter refuses these calls, although the kernel would allow them without a capability.

@@ -32,7 +32,7 @@ for setting; do
     echo "== $setting"
     rm -rf --one-file-system run
     case $setting in
-    user*) chown -R 4321:4321 . ;;
+    user*) chown -R nobody: . ;;
     *) chown -R 0:0 . ;;
     esac
     tests/restricted.py "$setting" env -i PATH=/usr/bin:/usr/sbin HOME="$PWD/build" PORT="$port" \
