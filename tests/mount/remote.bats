@@ -160,7 +160,7 @@ is_refused()
     wait_all "${OTHERS[@]}"
     chmod 644 "$T/wrong"
     run -1 ctl_at 4 --server 10.77.0.1 --key "$T/wrong" status
-    [ "$output" = "quorumctl: $T/wrong: mode 0644 lets other users access it: run chmod 600" ]
+    [[ $output == "quorumctl: "*": $T/wrong: mode 0644 lets other users access it: run chmod 600" ]]
     # The mounts retry slowly: each makes only a few attempts in its ten seconds.
     [ "$(grep -c event=client_refused "$T/1/log")" -lt 30 ]
 }

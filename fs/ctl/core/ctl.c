@@ -108,6 +108,27 @@ enum ctl_exit ctl_fail_because(const struct ctl *ctl, const char *path, enum err
     return code;
 }
 
+void ctl_report(const struct ctl *ctl, enum log_level level, const char *path, enum err err,
+                const char *format, ...)
+{
+    char *formatted = NULL;
+    va_list arguments;
+
+    va_start(arguments, format);
+    int len = vasprintf(&formatted, format, arguments);
+    va_end(arguments);
+    const char *text = len >= 0 ? formatted : err_text(err);
+    if (ctl->json && ctl->command->reports_in_json) {
+        (void)ctl_fail_with(ctl, path, err, text,
+                            level == LOG_LEVEL_WARN ? OBJECT(FLAG("warning", true)) : NULL);
+        (void)fflush(stdout); /* A fork would print the object twice, and an _exit never. */
+    } else {
+        logging_print(level, "quorumctl: %s%s%s: %s\n", ctl->command->name, path != NULL ? " " : "",
+                      path != NULL ? ctl_quote(path) : "", text);
+    }
+    free(len >= 0 ? formatted : NULL);
+}
+
 enum ctl_exit ctl_failed(const struct ctl *ctl)
 {
     return ctl->command->failed != CTL_OK ? ctl->command->failed : CTL_FAILED;

@@ -10,6 +10,7 @@
 
 #include <uv.h>
 
+#include "common/base/logging.h"
 #include "fs/client/client.h"
 #include "fs/client/upload_window.h"
 #include "fs/ctl/core/failover.h"
@@ -136,6 +137,7 @@ struct command {
     int arguments_max;
     bool follows_link;    /* a symbolic link at the end of the path stands for its target */
     bool is_lasting;      /* it runs for long, so it must outlive the replica of its host */
+    bool reports_in_json; /* see ctl_report */
     enum ctl_exit failed; /* exit code on failure; 0 means CTL_FAILED */
     enum ctl_exit (*run)(struct ctl *ctl);
 };
@@ -159,6 +161,11 @@ enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err er
 /* Like ctl_fail, but with a more specific message than the error's standard text. */
 enum ctl_exit ctl_fail_because(const struct ctl *ctl, const char *path, enum err err,
                                const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+/* Prints a failure or warning in code that several commands share. `path` may be NULL. Their stdout may be a program's, so --json
+ * adds an object as for ctl_fail only if the command has `reports_in_json`. The object of LOG_LEVEL_WARN has "warning": true. */
+void ctl_report(const struct ctl *ctl, enum log_level level, const char *path, enum err err,
+                const char *format, ...) __attribute__((format(printf, 5, 6)));
 
 /* The command's exit code for a failure. */
 enum ctl_exit ctl_failed(const struct ctl *ctl);

@@ -85,7 +85,7 @@ bool queue_holds(const struct keeper *keeper, const struct queue_lock *lock)
 
 /* Waits for a valid lease, which proves that we hold the lock. It is not enough that our request has left the queue,
  * because that also happens when the session ends. */
-static enum err await_lease(struct keeper *keeper, const struct queue_lock *lock)
+enum err queue_await_lease(struct keeper *keeper, const struct queue_lock *lock)
 {
     while (!queue_holds(keeper, lock)) {
         if (keeper->losses != lock->losses) {
@@ -144,7 +144,7 @@ static enum err check_link(struct ctl *ctl)
 
 /* Finds or creates the node to lock. It does not wait for a job's lock to end, because the node that it would then create
  * would keep that job from ever running again. */
-static enum err find_node(struct keeper *keeper, Wire__Kind kind, Wire__Attr *out)
+enum err queue_find_node(struct keeper *keeper, Wire__Kind kind, Wire__Attr *out)
 {
     struct ctl *ctl = keeper->ctl;
     enum err err = follow_links(keeper);
@@ -168,7 +168,7 @@ static enum err try_acquire(struct keeper *keeper, const struct queue_wanted *wa
     Wire__Attr attr;
 
     lock->losses = keeper->losses;
-    enum err err = find_node(keeper, wanted->kind, &attr);
+    enum err err = queue_find_node(keeper, wanted->kind, &attr);
     if (err != ERR_OK) {
         return err;
     }
@@ -190,7 +190,7 @@ static enum err try_acquire(struct keeper *keeper, const struct queue_wanted *wa
     }
     ctl_free(answer);
     if (err == ERR_OK) {
-        err = await_lease(keeper, lock);
+        err = queue_await_lease(keeper, lock);
     }
     if (err == ERR_OK) {
         err = check_path(keeper, lock->ino);
@@ -234,11 +234,9 @@ enum ctl_exit queue_fail(const struct keeper *keeper, enum err err)
     if (err != ERR_BUSY) {
         return keeper_fail(keeper, keeper->path, err);
     }
-    logging_print(LOG_LEVEL_ERROR,
-                  "quorumctl: %s %s: a job holds this name as its lock, such as by mkdir; let all "
-                  "hosts lock in the same way, or use another name\n",
-                  keeper->ctl->command->name,
-                  ctl_quote((const char *)keeper->ctl->unresolved.data));
+    ctl_report(keeper->ctl, LOG_LEVEL_ERROR, (const char *)keeper->ctl->unresolved.data, err,
+               "a job holds this name as its lock, such as by mkdir; let all "
+               "hosts lock in the same way, or use another name");
     return CTL_NOT_ACQUIRED;
 }
 
@@ -247,9 +245,8 @@ void queue_release(struct keeper *keeper, const struct queue_lock *lock)
     enum err err = request_lock(keeper->ctl, lock, NULL, NULL);
 
     if (err != ERR_OK && err != ERR_SESSION_EXPIRED) {
-        logging_print(
-            LOG_LEVEL_WARN,
-            "quorumctl: %s %s: cannot release the lock: %s; it is released when the session ends\n",
-            keeper->ctl->command->name, ctl_quote(keeper->path), err_text(err));
+        ctl_report(keeper->ctl, LOG_LEVEL_WARN, keeper->path, err,
+                   "cannot release the lock: %s; it is released when the session ends",
+                   err_text(err));
     }
 }

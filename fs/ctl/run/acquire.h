@@ -35,6 +35,12 @@ struct queue_lock {
 enum err queue_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
                        struct queue_lock *out);
 
+/* The first step of queue_acquire: resolves the path, and finds or creates the node. Fails like queue_acquire. */
+enum err queue_find_node(struct keeper *keeper, Wire__Kind kind, Wire__Attr *out);
+
+/* Waits until queue_holds is true. Fails with ERR_SESSION_EXPIRED or ERR_CANCELED. */
+enum err queue_await_lease(struct keeper *keeper, const struct queue_lock *lock);
+
 /* Like keeper_fail, for an error of queue_acquire. */
 enum ctl_exit queue_fail(const struct keeper *keeper, enum err err);
 

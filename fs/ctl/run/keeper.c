@@ -238,9 +238,8 @@ static void report_loss(struct keeper *keeper)
         why = "its mount now has a longer session_timeout, which only a new session can outlast";
     }
     keeper->is_terminating = true;
-    logging_print(LOG_LEVEL_ERROR,
-                  "quorumctl: %s %s: the lock is lost: %s; terminating the program\n",
-                  keeper->ctl->command->name, ctl_quote(keeper->path), why);
+    ctl_report(keeper->ctl, LOG_LEVEL_ERROR, keeper->path, ERR_LOCK_LOST,
+               "the lock is lost: %s; terminating the program", why);
 }
 
 /* Terminates the program if the lease has ended. */
@@ -456,10 +455,9 @@ static bool may_miss_writes(struct ctl *ctl)
 /* The session is left open, so that it ends by its timeout, and thus after the mount's. */
 static _Noreturn void leave_lock(const struct keeper *keeper, enum ctl_exit code)
 {
-    logging_print(LOG_LEVEL_WARN,
-                  "quorumctl: %s %s: the mount has not published this host's writes yet; the "
-                  "lock ends with the session timeout\n",
-                  keeper->ctl->command->name, ctl_quote(keeper->path));
+    ctl_report(keeper->ctl, LOG_LEVEL_WARN, keeper->path, ERR_TIMEOUT,
+               "the mount has not published this host's writes yet; the "
+               "lock ends with the session timeout");
     _exit((int)code);
 }
 
@@ -470,11 +468,10 @@ static enum ctl_exit finish_writes(struct keeper *keeper, enum ctl_exit code)
 
     if (code == CTL_OK &&
         (state == WRITES_LOST || (state == WRITES_PENDING && may_miss_writes(keeper->ctl)))) {
-        logging_print(LOG_LEVEL_ERROR,
-                      "quorumctl: %s %s: the mount %s output of the program (see its log, and the "
-                      "program's errors); run the program again\n",
-                      keeper->ctl->command->name, ctl_quote(keeper->path),
-                      state == WRITES_LOST ? "has lost" : "may lose");
+        ctl_report(keeper->ctl, LOG_LEVEL_ERROR, keeper->path, ERR_IO,
+                   "the mount %s output of the program (see its log, and the "
+                   "program's errors); run the program again",
+                   state == WRITES_LOST ? "has lost" : "may lose");
         code = CTL_BROKEN;
     }
     if (state == WRITES_PENDING && has_first_session(keeper)) {
@@ -515,6 +512,11 @@ enum ctl_exit keeper_run(struct keeper *keeper)
 bool keeper_starts_over(const struct keeper *keeper)
 {
     return atomic_load(&keeper->launcher.shared->lost);
+}
+
+bool keeper_cancel_restart(struct keeper *keeper)
+{
+    return atomic_exchange(&keeper->launcher.shared->needs_keeper, false);
 }
 
 void keeper_begin_cleanup(struct keeper *keeper)
@@ -611,11 +613,11 @@ static void outlast_mount(struct keeper *keeper)
     if (!ctl->given[KEEPER_TIMEOUT]) {
         keeper->session_ms = MAX(keeper->session_ms, needed_ms);
     } else if (keeper->session_ms < needed_ms) {
-        logging_print(LOG_LEVEL_WARN,
-                      "quorumctl: %s: warning: this lock can end before the session of its mount, "
-                      "so a stopped program's writes can replace those of the next holder; use "
-                      "--session-timeout %.10g, or leave the option out\n",
-                      ctl->command->name, (double)needed_ms / SECOND_MS);
+        ctl_report(ctl, LOG_LEVEL_WARN, NULL, ERR_CONFIG,
+                   "warning: this lock can end before the session of its mount, "
+                   "so a stopped program's writes can replace those of the next holder; use "
+                   "--session-timeout %.10g, or leave the option out",
+                   (double)needed_ms / SECOND_MS);
     }
 }
 

@@ -94,6 +94,10 @@ enum ctl_exit keeper_run(struct keeper *keeper);
 /* True if keeper_launch with `again` will start over. */
 bool keeper_starts_over(const struct keeper *keeper);
 
+/* If the session has become too short for the mount, keeper_run does not start the program, and a new keeper repeats
+ * keeper.work. This prevents that, and returns true if it would have happened. */
+bool keeper_cancel_restart(struct keeper *keeper);
+
 /* Call after the program has ended, before releasing locks and nodes. From now on signals do not cancel requests, and
  * each request waits for up to one session timeout, or for a few seconds if the program was asked to end. */
 void keeper_begin_cleanup(struct keeper *keeper);

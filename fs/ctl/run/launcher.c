@@ -160,26 +160,22 @@ static void end_session(struct ctl *ctl, const struct launcher *launcher)
 static enum ctl_exit exit_code_of(struct ctl *ctl, const struct launcher *launcher,
                                   const struct outcome *outcome, struct family *family)
 {
-    const char *name = ctl->command->name;
-
     if (!outcome->frozen && WIFEXITED(outcome->status)) {
         return (enum ctl_exit)WEXITSTATUS(outcome->status);
     }
     end_program(launcher, family);
     if (outcome->frozen) {
-        logging_print(
-            LOG_LEVEL_ERROR,
-            "quorumctl: %s: the lock is lost: the helper process quorum-keeper was frozen; %s\n",
-            name, "the program was terminated");
+        ctl_report(ctl, LOG_LEVEL_ERROR, NULL, ERR_LOCK_LOST,
+                   "the lock is lost: the helper process quorum-keeper was frozen; "
+                   "the program was terminated");
         atomic_store(&launcher->shared->lost, true);
         end_session(ctl, launcher);
         return CTL_LOST;
     }
-    logging_print(LOG_LEVEL_ERROR,
-                  "quorumctl: %s: the helper process quorum-keeper was killed (signal %d); %s\n",
-                  name, WTERMSIG(outcome->status),
-                  family->program != 0 ? "the program was terminated"
-                                       : "the program was not started");
+    ctl_report(ctl, LOG_LEVEL_ERROR, NULL, ERR_CANCELED,
+               "the helper process quorum-keeper was killed (signal %d); %s",
+               WTERMSIG(outcome->status),
+               family->program != 0 ? "the program was terminated" : "the program was not started");
     end_session(ctl, launcher);
     return CTL_BROKEN;
 }
@@ -248,8 +244,8 @@ enum ctl_exit launcher_run(struct ctl *ctl, const struct launcher_plan *plan)
             return plan->keep(&launcher, plan->arg);
         }
         if (keeper < 0) {
-            logging_print(LOG_LEVEL_ERROR, "quorumctl: %s: fork: %s\n", ctl->command->name,
-                          strerror(errno));
+            ctl_report(ctl, LOG_LEVEL_ERROR, NULL, err_from_errno(errno), "fork: %s",
+                       strerror(errno));
             return CTL_BROKEN;
         }
         struct outcome outcome = supervise_keeper(&launcher, keeper);
@@ -347,8 +343,8 @@ enum ctl_exit launcher_start_program(const struct ctl *ctl, const struct launche
         (void)waitpid(program, NULL, 0);
         launcher_take_terminal(launcher, program);
     }
-    logging_print(LOG_LEVEL_ERROR, "quorumctl: %s: %s: %s\n", ctl->command->name,
-                  ctl_quote(arguments[0]), strerror(error));
+    ctl_report(ctl, LOG_LEVEL_ERROR, NULL, err_from_errno(error), "%s: %s", ctl_quote(arguments[0]),
+               strerror(error));
     if (program < 0) {
         return CTL_BROKEN;
     }

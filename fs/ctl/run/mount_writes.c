@@ -97,8 +97,7 @@ enum err mount_writes_follow(const struct ctl *ctl, _Atomic uint32_t *needed_ms)
     return err_from_errno(error);
 }
 
-/* The child runs none of our handlers, and no signal but SIGKILL ends its wait. */
-static pid_t fork_asker(void)
+pid_t mount_writes_fork(void)
 {
     sigset_t all;
     sigset_t before;
@@ -120,7 +119,7 @@ pid_t mount_writes_begin(const struct ctl *ctl, bool is_keeper)
 {
     const char *relay = (const char *)ctl->relay_found.data;
     const char *holder = is_keeper ? "2" : "1"; /* the launcher, which the user has started */
-    pid_t child = fork_asker();
+    pid_t child = mount_writes_fork();
 
     if (child == 0) {
         int error = ETIMEDOUT;
@@ -135,7 +134,7 @@ pid_t mount_writes_begin(const struct ctl *ctl, bool is_keeper)
 
 pid_t mount_writes_check(const struct ctl *ctl)
 {
-    pid_t child = fork_asker();
+    pid_t child = mount_writes_fork();
 
     if (child == 0) {
         bool fails =

@@ -21,6 +21,10 @@ uint32_t mount_writes_session_ms(const struct ctl *ctl);
  * process ends. Fails if memory, descriptors or threads run out. */
 enum err mount_writes_follow(const struct ctl *ctl, _Atomic uint32_t *needed_ms);
 
+/* Forks a child for a call on a mount, and returns as fork does. The child has no descriptors and runs none of our handlers.
+ * No signal but SIGKILL ends its wait. */
+pid_t mount_writes_fork(void);
+
 /* Forks a child that ends once that mount has published or dropped this host's writes, and returns as fork does. A call
  * on the mount cannot be abandoned in any other way. Call after the program has ended, in the launcher or in the keeper. */
 pid_t mount_writes_begin(const struct ctl *ctl, bool is_keeper);
