@@ -27,6 +27,7 @@ extern const struct command command_log;
 extern const struct command command_ls;
 extern const struct command command_members;
 extern const struct command command_mv;
+extern const struct command command_once;
 extern const struct command command_put;
 extern const struct command command_quota;
 extern const struct command command_restore;
@@ -51,7 +52,7 @@ const struct command *const ctl_commands[] = {
     &command_rm, &command_mv, &command_du, &command_sync, &command_quota, &command_acl,
 
     &command_watch, &command_deploy, &command_rollout, &command_lock, &command_locks, &command_run,
-    &command_elect,
+    &command_elect, &command_once,
 
     &command_history, &command_log, &command_diff, &command_restore, &command_snapshot, &command_verify,
 

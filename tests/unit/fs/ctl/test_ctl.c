@@ -118,6 +118,10 @@ TEST(wrong_usage_exits_with_2_and_a_hint)
                    "lock --session-timeout 0 /a -- true", "lock --session-timeout 601 /a -- true");
     expect_refused("run -- true", "run --register /a true", "run --register /a --",
                    "run --register", "run --register /a --session-timeout x -- true");
+    expect_refused("once", "once /a", "once /a true", "once --per 7m /a -- true",
+                   "once --per 2d /a -- true", "once --per 1500ms /a -- true",
+                   "once --per 0 /a -- true", "once --retries 51 /a -- true", "once --check 0 /a",
+                   "once --check 1h /a -- true", "once --check 1h --per 1h /a");
     expect_refused("elect", "elect /a true", "elect --session-timeout 0 /a -- true");
     expect_refused("session", "session frobnicate", "session ls 1", "session kill",
                    "session kill 0", "session kill x", "session kill 1 2");
@@ -306,6 +310,8 @@ TEST(a_failure_before_the_program_runs_exits_with_125)
         "lock relative/path -- true",
         "run --register relative=x -- true",
         "elect relative -- true",
+        "once relative -- true",
+        "once --check 1h relative",
         "--server unix:/nonexistent/sock --timeout 1 elect /a",
     };
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {

@@ -1,0 +1,392 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl once: runs a program on one of the hosts that start it in the same tick. tick.h has the rules.
+ *
+ * Invariants:
+ *   1. Only a caller with a claim asks for the lock. So the losers of a tick cannot make its winner find the lock taken.
+ *   2. The program starts only after this caller has written `running`, in the session that has the lock.
+ *   3. A caller with a claim exits with 0 only if its program has succeeded, or another try has settled the tick.
+ */
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
+#include "fs/ctl/run/acquire.h"
+#include "fs/ctl/run/once_check.h"
+#include "fs/ctl/run/record_file.h"
+
+/* The ids of the options, which have no short form. */
+#define PER       2
+#define RETRIES   3
+#define CHECK_AGE 4
+
+#define NS_PER_S           INT64_C(1000000000)
+#define DAY_MS             UINT64_C(86400000)
+#define PER_MS_DEFAULT     60000u          /* the resolution of cron */
+#define TIMEOUT_MS_DEFAULT 60000u          /* outlasts a restart of all replicas */
+#define AGE_MS_MAX         (3650 * DAY_MS) /* longer than the period of any job */
+
+struct once {
+    struct keeper keeper; /* must be first: claim_and_run casts its address to this struct */
+    uint32_t timeout_ms;  /* of each step before the program */
+    struct tick_caller caller;
+    struct record_file file; /* as it was last read or written */
+};
+
+/* ---- messages ---- */
+
+static enum ctl_exit fail(const struct once *once, enum err err)
+{
+    const struct keeper *keeper = &once->keeper;
+    enum ctl_exit code = keeper_stop_code(keeper);
+
+    if (code == CTL_NOT_ACQUIRED || (code == CTL_OK && err == ERR_TIMEOUT)) {
+        struct buffer why = {0};
+        struct client_status status;
+        client_status(keeper->ctl->client, &status);
+        if (status.state != CLIENT_READY) {
+            client_explain(keeper->ctl->client, &why);
+        }
+        code = ctl_fail_because(keeper->ctl, keeper->path, ERR_TIMEOUT,
+                                "the program was not started: timed out after %.10g s; %s",
+                                (double)once->timeout_ms / SECOND_MS,
+                                why.len != 0 ? (const char *)why.data : "see quorumctl status");
+        buffer_done(&why);
+        return code;
+    }
+    if (code != CTL_OK || err == ERR_BUSY) {
+        return queue_fail(keeper, err);
+    }
+    return record_file_fail(keeper->ctl, err);
+}
+
+/* cron would mail any output. */
+static enum ctl_exit leave_to_others(const struct once *once)
+{
+    const struct run *other = tick_last_try(&once->file.record, &once->caller.run);
+
+    CHECK(other != NULL);
+    if (isatty(STDERR_FILENO)) {
+        logging_print(
+            LOG_LEVEL_INFO, "quorumctl: once %s: nothing to do: %s has the tick %s (%s)\n",
+            ctl_quote(once->keeper.path), other->host, other->tick.text, record_result(other).text);
+    }
+    return CTL_OK;
+}
+
+static void report_lost(const struct once *once)
+{
+    for (size_t i = 0; i < once->caller.lost.count; i++) {
+        const struct run *run = &once->caller.lost.runs[i];
+        ctl_report(once->keeper.ctl, LOG_LEVEL_WARN, once->keeper.path, ERR_LOCK_LOST,
+                   "warning: the run of %s on %s is lost: it has left no result; check its work",
+                   run->tick.text, run->host);
+    }
+}
+
+static void report_busy(const struct once *once)
+{
+    const struct keeper *keeper = &once->keeper;
+    const struct run *older = record_last(&once->file.record, RUN_RUNNING);
+    const char *tick = once->caller.run.tick.text;
+
+    if (older != NULL) {
+        (void)ctl_fail_because(
+            keeper->ctl, keeper->path, ERR_LOCKED,
+            "%s is skipped: the run of %s on %s still has the lock; end it if it hangs", tick,
+            older->tick.text, older->host);
+    } else {
+        (void)ctl_fail_because(keeper->ctl, keeper->path, ERR_LOCKED,
+                               "%s is skipped: the lock is taken; quorumctl locks shows its holder",
+                               tick);
+    }
+}
+
+/* ---- the record ---- */
+
+/* One clock dates the runs of all hosts, so that a host with a wrong one cannot mislead --check. */
+static int64_t ensemble_now_s(const struct ctl *ctl)
+{
+    struct client_status status;
+
+    client_status(ctl->client, &status);
+    if (status.clock_offset_ns == 0) {
+        return clock_realtime_ns() / NS_PER_S;
+    }
+    return ((int64_t)clock_monotonic_ns() + status.clock_offset_ns) / NS_PER_S;
+}
+
+static enum err move_to(struct once *once, enum run_state state, enum tick_verdict *out_verdict)
+{
+    once->caller.run.state = state;
+    if (state != RUN_OK && state != RUN_FAILED) {
+        once->caller.run.start_s = ensemble_now_s(once->keeper.ctl);
+    }
+    return record_file_move(once->keeper.ctl, &once->caller, &once->file, out_verdict);
+}
+
+static void begin_cleanup(struct once *once)
+{
+    struct ctl *ctl = once->keeper.ctl;
+
+    keeper_end_wait(&once->keeper);
+    keeper_begin_cleanup(&once->keeper);
+    ctl->timeout_ms = MIN(ctl->timeout_ms, once->timeout_ms);
+}
+
+/* Reports a failure itself, because that must not change the exit code. */
+static enum err write_result(struct once *once, enum run_state state)
+{
+    struct ctl *ctl = once->keeper.ctl;
+    enum tick_verdict verdict;
+
+    begin_cleanup(once);
+    enum err err = move_to(once, state, &verdict);
+    if (err != ERR_OK) {
+        ctl_report(ctl, LOG_LEVEL_WARN, once->keeper.path, err,
+                   "warning: cannot record the result '%s' of %s: %s",
+                   record_result(&once->caller.run).text, once->caller.run.tick.text,
+                   err == ERR_INVALID ? "the file has other data now" : err_text(err));
+    }
+    return err;
+}
+
+/* ---- the steps ---- */
+
+static void begin_step(struct once *once)
+{
+    keeper_end_wait(&once->keeper);
+    keeper_limit_wait(&once->keeper, once->timeout_ms);
+    once->keeper.ctl->timeout_ms = once->timeout_ms;
+}
+
+static enum ctl_exit run_program(struct once *once, const struct queue_lock *lock)
+{
+    struct keeper *keeper = &once->keeper;
+    uint64_t start_ms = clock_boottime_ms();
+
+    keeper_end_wait(keeper);
+    enum ctl_exit code = keeper_run(keeper);
+    /* A new keeper would take our claim for that of another caller (invariant 3). */
+    if (keeper_cancel_restart(keeper)) {
+        code = ctl_fail_because(keeper->ctl, keeper->path, ERR_LOCK_LOST,
+                                "the program was not started: its mount now has a longer "
+                                "session_timeout, which only the next run can outlast");
+    }
+    if (code == CTL_LOST && !queue_holds(keeper, lock)) {
+        return code; /* The next holder marks the run. */
+    }
+    once->caller.run.seconds = (uint32_t)((clock_boottime_ms() - start_ms) / SECOND_MS);
+    once->caller.run.status = (uint8_t)code;
+    if (write_result(once, code == CTL_OK ? RUN_OK : RUN_FAILED) != ERR_TIMEOUT) {
+        queue_release(keeper, lock);
+    }
+    return code;
+}
+
+/* After a failure, the lock ends with the session. */
+static enum ctl_exit run_locked(struct once *once, const struct queue_lock *lock)
+{
+    struct keeper *keeper = &once->keeper;
+    enum tick_verdict verdict;
+
+    begin_step(once);
+    enum err err = move_to(once, RUN_RUNNING, &verdict);
+    if (err != ERR_OK) {
+        return fail(once, err);
+    }
+    if (verdict != TICK_WRITTEN) {
+        begin_cleanup(once);
+        queue_release(keeper, lock);
+    }
+    if (verdict == TICK_NOT_NEEDED) {
+        return leave_to_others(once);
+    }
+    if (verdict == TICK_OVERTAKEN) {
+        (void)ctl_fail_because(
+            keeper->ctl, keeper->path, ERR_LOCKED,
+            "%s is skipped here: this host was held up, and another run has overtaken it",
+            once->caller.run.tick.text);
+        return CTL_NOT_ACQUIRED;
+    }
+    report_lost(once);
+    err = queue_await_lease(keeper, lock);
+    if (err != ERR_OK) {
+        return fail(once, err);
+    }
+    return run_program(once, lock);
+}
+
+static enum tick_progress progress_of(const struct once *once)
+{
+    return tick_progress(&once->file.record, &once->caller.run);
+}
+
+/* A retry that took the lock first would make the first try `busy`. But the hosts of earlier tries may have died, so each
+ * of them gets one session timeout. */
+static enum err await_earlier_tries(struct once *once)
+{
+    struct ctl *ctl = once->keeper.ctl;
+    uint64_t earlier = once->caller.run.try_number - 1;
+    uint64_t until_ms = uv_now(&ctl->loop) + earlier * once->keeper.session_ms;
+    enum err err = ERR_OK;
+
+    while (err == ERR_OK && progress_of(once) == TICK_UNSTARTED && uv_now(&ctl->loop) < until_ms) {
+        ctl_pause(ctl);
+        err = ctl->interrupted ? ERR_CANCELED : record_file_read(ctl, &once->file);
+    }
+    return err;
+}
+
+/* Only the retries of a tick that has started wait for the lock, so later ticks do not pile up behind a run that hangs. */
+static enum ctl_exit lock_and_run(struct once *once)
+{
+    const struct queue_wanted wanted = {.kind = WIRE__KIND__KIND_FILE,
+                                        .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
+                                        .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE,
+                                        .nowait = once->caller.run.try_number == 1 ||
+                                                  progress_of(once) == TICK_UNSTARTED};
+    struct queue_lock lock;
+
+    if (wanted.nowait) {
+        begin_step(once);
+    }
+    enum err err = queue_acquire(&once->keeper, &wanted, &lock);
+    if (err == ERR_LOCKED) {
+        report_busy(once);
+        (void)write_result(once, RUN_BUSY);
+        return CTL_NOT_ACQUIRED;
+    }
+    if (err != ERR_OK) {
+        return fail(once, err);
+    }
+    return run_locked(once, &lock);
+}
+
+static enum ctl_exit claim_and_run(struct keeper *keeper)
+{
+    struct once *once = (struct once *)keeper;
+    enum tick_verdict verdict = TICK_NOT_NEEDED;
+    Wire__Attr attr;
+
+    once->caller.patience_s = keeper->session_ms / SECOND_MS;
+    begin_step(once);
+    enum err err = queue_find_node(keeper, WIRE__KIND__KIND_FILE, &attr);
+    if (err == ERR_OK) {
+        err = move_to(once, RUN_CLAIMED, &verdict);
+    }
+    if (err == ERR_OK && verdict == TICK_WRITTEN) {
+        keeper_end_wait(keeper);
+        err = await_earlier_tries(once);
+    }
+    if (err != ERR_OK) {
+        return fail(once, err);
+    }
+    if (verdict == TICK_NOT_NEEDED || progress_of(once) == TICK_SETTLED) {
+        return leave_to_others(once);
+    }
+    return lock_and_run(once);
+}
+
+/* ---- the command line ---- */
+
+/* Call before anything that can wait, or the tick could be a later one than that of cron. */
+static void name_run(struct run *run, uint64_t per_ms)
+{
+    const time_t now_s = clock_realtime_ns() / NS_PER_S;
+    char host[RECORD_HOST_BYTES] = "";
+    struct tm local;
+
+    CHECK(localtime_r(&now_s, &local) != NULL);
+    run->tick = tick_name(now_s, local.tm_gmtoff, (int64_t)(per_ms / SECOND_MS));
+    (void)gethostname(host, sizeof host - 1);
+    record_set_host(run, host);
+}
+
+static enum ctl_exit run_job(struct ctl *ctl)
+{
+    struct once once = {
+        .keeper = {.ctl = ctl,
+                   .needs_session = true,
+                   .program = ctl->argv + 1,
+                   .work = claim_and_run},
+        .timeout_ms = ctl->timeout_given ? ctl->timeout_ms : TIMEOUT_MS_DEFAULT,
+    };
+    uint64_t per_ms = PER_MS_DEFAULT;
+    uint64_t retries = 0;
+
+    if (!ctl_duration(ctl, ctl->value[PER], SECOND_MS, SECOND_MS, DAY_MS, &per_ms) ||
+        !ctl_number(ctl, RETRIES, 0, RECORD_TRIES_MAX - 1, &retries, "a number from 0 to %u",
+                    RECORD_TRIES_MAX - 1) ||
+        !keeper_take_options(&once.keeper)) {
+        return CTL_USAGE;
+    }
+    if (DAY_MS % per_ms != 0 || per_ms % SECOND_MS != 0) {
+        return ctl_usage(ctl,
+                         "--per must be whole seconds that divide a day, such as 10m, 6h or 1d");
+    }
+    if (!ctl->dashes || ctl->argc < 2) {
+        return ctl_usage(ctl, "missing program after --");
+    }
+    once.caller.retries = (uint32_t)retries;
+    name_run(&once.caller.run, per_ms);
+    enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, ctl->argv[0], err);
+    }
+    once.keeper.path = (const char *)ctl->path.data;
+    return keeper_launch(&once.keeper, /* again */ false);
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    uint64_t age_ms = 0;
+
+    if (!ctl->given[CHECK_AGE]) {
+        return run_job(ctl);
+    }
+    if (ctl->argc != 1 || ctl->given[PER] || ctl->given[RETRIES] || ctl->given[KEEPER_TIMEOUT]) {
+        return ctl_usage(ctl, "--check runs nothing, and takes only a time and a path");
+    }
+    if (!ctl_duration(ctl, ctl->value[CHECK_AGE], SECOND_MS, SECOND_MS, AGE_MS_MAX, &age_ms)) {
+        return CTL_USAGE;
+    }
+    enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, ctl->argv[0], err);
+    }
+    return once_check(ctl, age_ms);
+}
+
+const struct command command_once = {
+    .name = "once",
+    .arguments = "PATH [-- PROGRAM [ARGUMENT]...]",
+    .summary = "run a cron job on only one of its hosts",
+    .help = "Run a program on one of the hosts that start this command in the same minute,\n"
+            "each by its own clock. The others exit quietly with 0. PATH is the job's lock,\n"
+            "as for `quorumctl lock`, and a text file that lists its last 100 runs. Give each\n"
+            "job its own. In an outage, the command waits for 60 s, or for --timeout.\n"
+            "\n"
+            "      --per TIME         run once in each TIME since local midnight; it must\n"
+            "                         divide a day (default 1m)\n"
+            "      --retries N        up to N other hosts wait, and run the program in turn\n"
+            "                         until one succeeds\n"
+            "      --session-timeout TIME\n"
+            "                         as for `quorumctl lock`\n"
+            "      --check TIME       run nothing; exit with 0 if a run has succeeded within\n"
+            "                         TIME, with 1 if none has, with 125 if that is unknown\n"
+            "\n"
+            "Exit status: as for `quorumctl lock`; 122 means that an older run has the lock.\n",
+    .options = {{PER, "per", true},
+                {RETRIES, "retries", true},
+                {KEEPER_TIMEOUT, "session-timeout", true},
+                {CHECK_AGE, "check", true}},
+    .arguments_min = 1,
+    .arguments_max = CTL_ARGUMENTS_MAX,
+    .failed = CTL_BROKEN,
+    .is_lasting = true,
+    .reports_in_json = true,
+    .run = run,
+};
