@@ -63,6 +63,22 @@ kill_tree()
     [ "$(tail -n 1 "$T/ran")" = 2026-01-01T03:03Z ]
 }
 
+@test "cron-once: it refuses other data and a minute far ahead, unless MINUTE is set" {
+    local text
+    for text in precious 1 $'2020-01-01T03:00Z\nmore' "$(date -u -d '25 hours' +%FT%RZ)"; do
+        echo "$text" >"$A/job"
+        fails_with "cron-once.sh: $A/job: it" cron-once.sh "$A/job" touch "$T/ran"
+        has "$A/job" "$text"
+    done
+    date -u -d '23 hours' +%FT%RZ >"$A/job"
+    cron-once.sh "$A/job" touch "$T/ran"
+    [ ! -e "$T/ran" ]
+    echo 2020-01-01T03:00Z >"$A/job"
+    prints ran cron-once.sh "$A/job" echo ran
+    echo week-1 >"$A/job"
+    MINUTE=week-2 prints ran cron-once.sh "$A/job" echo ran
+}
+
 @test "cron-once: it finds the archive's quorumctl with the PATH of cron" {
     prints ran unshare --mount sh -ec 'mount --bind "$QUORUMFS_BIN" /usr/local/bin; exec env -i PATH=/usr/bin:/bin "$@"' - \
         "$(command -v cron-once.sh)" "$A/job" echo ran
