@@ -20,7 +20,7 @@ play()
     write_configs 3
     chmod 755 "$T"
     # The test unmounts these itself, unless it is killed.
-    MOUNTS+=(near far container user cut hasty mirrored crashing first second healthy w{0..3})
+    MOUNTS+=(near far container user cut hasty mirrored crashing first second blind healthy w{0..3})
     # Mounts send signals, so the test has a pid namespace of its own. The inner shell collects its orphans.
     # shellcheck disable=SC2016,SC2086 # to be expanded by that shell; words are wanted
     T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../lib unshare --pid --fork --mount-proc --kill-child sh -c '"$@"; exit' sh \
@@ -36,6 +36,11 @@ play()
 # bats test_tags=large
 @test "two jobs never run under one lock, in each kind of trouble" {
     SUBJECTS=jobs JOB_TROUBLES=8 PROMISE_SECONDS=1 play
+}
+
+# bats test_tags=large
+@test "each tick runs once, or one of its callers fails, in each kind of trouble" {
+    SUBJECTS=once ONCE_TROUBLES=all PROMISE_SECONDS=1 play
 }
 
 # bats test_tags=large

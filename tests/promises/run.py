@@ -41,6 +41,7 @@ SUBJECTS = [
     'watchers',
     'locks',
     'jobs',
+    'once',
     'outage',
     'mirror',
 ]
