@@ -47,10 +47,12 @@ setup_file()
     guide 1 history 'Enabling version history'
     guide 1 history 'Who changed a file'
     guide 1 history 'Restoring an earlier state' 1 "s/71/$good/"
-    guide 1 script-locks 'Taking a lock'
-    guide 1 script-locks Waiting
+    guide 1 script-locks 'One at a time'
+    guide 1 script-locks 'One at a time' 2
+    guide 1 ../reference/locks 'A quiet script'
+    guide 1 ../reference/locks Waiting
     guide 1 script-locks 'Seeing the holder'
-    guide 1 script-locks 'Without stop_jobs'
+    guide 1 ../reference/locks 'Without stop_jobs'
     guide 1 recipes 'Certificates for several proxies' 1 's/deploy/& --no-hosts/'
     guide 1 recipes 'The state of a standby daemon' 2
     guide 1 recipes git

@@ -99,16 +99,16 @@ SCRIPT
 
 @test "the unit of the page on locks in scripts runs its job only with the lock, and frees the lock" {
     load ../lib/recipes
-    block() { PAGE=script-locks recipe "$1" 1 /mnt/q; }
+    block() { lock_recipe "$1" 1 /mnt/q; }
     with_a_replica <<SCRIPT
 printf 'SERVERS=%s\\nMOUNTPOINT=/mnt/q\\n' "\$SOCKET" >/etc/quorumfs/mounts/q
 echo '$(block systemd)' >/etc/systemd/system/nightly.service
-echo '$(block 'Taking a lock')' >/usr/local/bin/nightly
+echo '$(block 'A quiet script')' >/usr/local/bin/nightly
 echo 'ls /mnt/q/locks >>/run/runs' >/usr/local/bin/backup
 chmod +x /usr/local/bin/{nightly,backup}
 systemctl daemon-reload
 systemctl start quorumfs@q
-$(block 'The directory')
+$(PAGE=script-locks recipe '' 1 /mnt/q)
 systemctl start nightly
 await test ! -e /mnt/q/locks/backup
 mkdir /mnt/q/locks/backup

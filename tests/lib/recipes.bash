@@ -4,15 +4,19 @@
 # Reads the commands and settings of docs/using/recipes.md, or of the page $PAGE: `load ../lib/recipes` after ../lib/mounts.
 
 # recipe SECTION N [MOUNT]: prints the N-th code block of that section, or fails. The paths in the block are rewritten:
-# it uses MOUNT, and finds /etc, /run and /var below $ROOT or $T.
+# it uses MOUNT, and finds /etc, /run and /var below $ROOT or $T. The section '' is the text before the first one.
 recipe()
 {
     awk -v section="## $1" -v wanted="$2" '
+        BEGIN { is_here = section == "## " }
         /^## / { is_here = $0 == section }
         is_here && /^    / { count += !in_block; if (count == wanted) print substr($0, 5) }
         { in_block = /^    / }' "$BATS_TEST_DIRNAME/../../docs/using/${PAGE:-recipes}.md" |
         sed "s|/mnt/q|${3:-$A}|g; s, /\(etc\|run\|var\)/, ${ROOT:-$T}/\1/,g" | grep .
 }
+
+# lock_recipe SECTION N [MOUNT]: the same for docs/reference/locks.md.
+lock_recipe() { PAGE=../reference/locks recipe "$@"; }
 
 # follow SECTION N [MOUNT]: runs that block in this shell.
 follow()

@@ -145,11 +145,12 @@ all_works()
     wait_for 20 answers "$1" # The old workers of nginx can answer for a moment.
 }
 
-# cron starts the job again, and the job has the lock. A lock from before a reboot can stay for a minute.
+count_successes() { at 2 sh -c 'sync /mnt/q; grep -s " ok  *host[123]$" /mnt/q/locks/job.runs | wc -l'; }
+has_more_successes() { (($(count_successes) > $1)); }
+
+# cron starts the job again, and it succeeds. A lock from before a reboot can stay for 73 s.
 job_runs()
 {
-    at 1 rm -f /mnt/q/runs
-    wait_for 200 at 2 grep host /mnt/q/runs
-    run -9 at 3 setsid -w flock -n -E 9 /mnt/q/locks/job.lock true
-    prints 1 at 2 grep -c . /mnt/q/runs
+    wait_for 200 has_more_successes "$(count_successes)"
+    at 3 quorumctl once --check 5m /mnt/q/locks/job.runs
 }

@@ -1,7 +1,7 @@
 # shellcheck shell=bats disable=SC2016,SC2034
 # SPDX-License-Identifier: Apache-2.0
 #
-# The examples of docs/using/script-locks.md, read from that page. cluster/units.bats runs its unit.
+# The examples of docs/using/script-locks.md and docs/reference/locks.md, read from those pages. cluster/units.bats runs the unit.
 
 load ../lib/mounts
 load ../lib/recipes
@@ -13,11 +13,13 @@ setup()
 {
     mounts_setup
     PATH=$T/bin:$QUORUMFS_BIN:$PATH
-    follow 'The directory' 1
+    follow '' 1
     sync "$A" "$B"
     mkfifo "$T/end"
-    recipe 'Taking a lock' 1 | script nightly
-    recipe 'Taking a lock' 1 "$B" | script nightly-b
+    lock_recipe 'A quiet script' 1 | script nightly
+    lock_recipe 'A quiet script' 1 "$B" | script nightly-b
+    recipe 'One at a time' 2 | script short
+    recipe 'One at a time' 2 "$B" | script short-b
     script backup <<'SCRIPT'
 #!/bin/sh
 echo run >>"$T/runs"
@@ -29,7 +31,7 @@ SCRIPT
 start_by_cron()
 {
     local command
-    read -r _ _ _ _ _ _ command < <(recipe cron 1)
+    read -r _ _ _ _ _ _ command < <(lock_recipe 'A quiet script' 2)
     LASTS=1 in_background setsid sh -c "exec $T/bin/${command#/usr/local/bin/}"
     GROUP=$!
     wait_for 10 has "$T/runs" run
@@ -41,7 +43,7 @@ start_by_cron()
     follow 'Seeing the holder' 1 "$B" | grep "^backup  *made .* $(uname -n) $GROUP nightly$"
     kill -9 "$GROUP"
     wait "$GROUP" || true
-    in_background setsid sh -c 'sleep() { : >"$T/waits"; command sleep "$1"; }; '"$(recipe Waiting 1 "$B")"
+    in_background setsid sh -c 'sleep() { : >"$T/waits"; command sleep "$1"; }; '"$(lock_recipe Waiting 1 "$B")"
     local waiter=$!
     wait_for 10 test -e "$T/waits"
     run -75 setsid -w nightly-b
@@ -64,7 +66,7 @@ start_by_cron()
 
 # bats test_tags=large
 @test "parentheses hold a lock in a shell with job control" {
-    LASTS=1 in_background setsid bash -c "set -m; $(recipe 'Taking a lock' 2); true"
+    LASTS=1 in_background setsid bash -c "set -m; $(lock_recipe 'Locks in scripts' 1); true"
     wait_for 10 has "$T/runs" run
     run -75 setsid -w nightly
     echo >"$T/end"
@@ -74,40 +76,45 @@ start_by_cron()
 @test "the scripts release their lock for a caller that lives on, and return the job's status" {
     script backup <<<$'#!/bin/sh\nexit 7'
     run -7 nightly
-    run -7 sh -c "$(recipe Waiting 1 | sed s/=600/=1/)"
+    run -7 sh -c "$(lock_recipe Waiting 1 | sed s/=600/=1/)"
+    run -7 short
+    run -7 short
     run -7 nightly
 }
 
 @test "quorumctl runs the job under a lock" {
-    recipe 'Without stop_jobs' 1 | sed "s|quorumctl|& --server $(servers)|" | sh -e
+    lock_recipe 'Without stop_jobs' 1 | sed "s|quorumctl|& --server $(servers)|" | sh -e
     has "$T/runs" run
 }
 
-# Makes a command of each of the three recipes that run a job unless another host does.
+# Makes a command of the guide's lines with flock and once.
 save_recipes()
 {
     local command
-    read -r _ _ _ _ _ _ command < <(recipe 'One line for cron' 1)
+    command=$(recipe 'One at a time' 1)
     printf '#!/bin/sh\n%s\n' "${command/\/usr\/local\/bin\//}" | script flocked
-    printf '#!/bin/sh\n%s\nbackup\n' "$(recipe cron 2)" | script daily
+    read -r _ _ _ _ _ _ command < <(recipe 'Once on any host' 1 | grep -v ^PATH=)
+    # It is about noon in this zone, so the day does not end during the test.
+    command="TZ=XXX$(($(date -u +%-H) - 12)) ${command/once/once --per 1d}"
+    printf '#!/bin/sh\n%s\n' "${command/\/usr\/local\/bin\//}" | script daily
+    cp "$QUORUMFS_BIN/quorumctl" "$T/bin" # Other users may be unable to reach the build.
 }
 
 # all_fail [COMMAND...]: each recipe fails with a message, and with a status that the unit takes for a failure.
 all_fail()
 {
     local name code
-    for name in flocked nightly daily; do
+    for name in flocked short nightly daily; do
         code=0
         "$@" setsid -w "$T/bin/$name" 2>"$T/said" || code=$?
         ((code != 0 && code != 75))
-        grep -F "$A/" "$T/said"
+        grep -F /locks "$T/said"
     done
 }
 
 # bats test_tags=large
 @test "each recipe is quiet if another job has the lock, and none blocks another" {
     save_recipes
-    mkdir "$A/done"
     LASTS=1 in_background setsid flocked
     local flock_group=$!
     wait_for 10 has "$T/runs" run
@@ -137,13 +144,12 @@ all_fail()
 @test "each recipe fails aloud without its permission, without its directory, and beside a file of the lock's name" {
     needs_root
     save_recipes
-    mkdir "$A/done"
     chmod 755 "$T"
     all_fail setpriv --reuid=65534 --regid=65534 --clear-groups
     : >"$A/locks/backup"
     run -1 setsid -w nightly
     [[ $output == *'File exists' ]]
-    rm -r "$A/locks" "$A/done"
+    rm -r "$A/locks"
     all_fail
     [ ! -e "$T/runs" ]
 }
@@ -156,7 +162,7 @@ all_fail()
     ((status != 0 && status != 75))
     [[ $output == *'/mine: '* ]]
     wait_for 10 lists "$A/locks"
-    run -1 setsid -w sh -c "$(recipe Waiting 1 | sed s/=600/=2/)"
+    run -1 setsid -w sh -c "$(lock_recipe Waiting 1 | sed s/=600/=2/)"
     [[ $output == *'/mine: '* ]]
     [ ! -e "$T/runs" ]
 }
@@ -171,7 +177,7 @@ all_fail()
     run -75 setsid -w nightly
     run -75 setsid -w nightly-b
     for mount in "$A" "$B"; do
-        run -1 setsid -w sh -c "$(recipe Waiting 1 "$mount" | sed s/=600/=1/)"
+        run -1 setsid -w sh -c "$(lock_recipe Waiting 1 "$mount" | sed s/=600/=1/)"
     done
     rm "$T/bin/mkdir"
     sync "$A"
@@ -181,7 +187,7 @@ all_fail()
 
 # bats test_tags=large
 @test "of two hosts with the mkdir of uutils, only one runs the job" {
-    local round name first
+    local round name first scripts=(nightly short)
     ln -s /usr/lib/cargo/bin/coreutils/mkdir "$T/bin/mkdir"
     hash -r
     mkdir --version | grep -v GNU
@@ -191,15 +197,16 @@ all_fail()
 echo run >>"$T/runs"
 until [ "$(wc -l <"$T/runs")" = 2 ]; do sleep 0.02; done # poll
 SCRIPT
-    for ((round = 0; round < 30; round++)); do
+    for ((round = 0; round < 40; round++)); do
         : >"$T/runs"
         first=
-        for name in nightly nightly-b; do
+        for name in "${scripts[round % 2]}"{,-b}; do
             { setsid -w "$name" || echo "status $?" >>"$T/runs"; } 3>&- &
             first=${first:-$!}
         done
         wait "$first" $!
-        prints $'run\nstatus 75' sort "$T/runs"
+        prints 1 grep -cx run "$T/runs"
+        ((round % 2)) || grep -x 'status 75' "$T/runs"
         wait_for 10 lists "$A/locks"
         wait_for 10 lists "$B/locks"
     done
@@ -208,7 +215,7 @@ SCRIPT
 # bats test_tags=large
 @test "a job that finds the lock taken can log the holder" {
     local command
-    read -r _ _ _ _ _ _ command < <(recipe 'Why did a job not run?' 1 | grep -v ^PATH=)
+    read -r _ _ _ _ _ _ command < <(lock_recipe 'Why did a job not run?' 1 | grep -v ^PATH=)
     script logger <<<$'#!/bin/sh\ncat >"$T/journal"'
     LASTS=1 in_background setsid sh -c "${command/\/usr\/local\/bin\//}"
     wait_for 10 has "$T/runs" run
@@ -238,4 +245,15 @@ SCRIPT
     echo >"$T/end"
     wait "$holder" || code=$?
     [ "$code" = 3 ]
+}
+
+# bats test_tags=large
+@test "the guide's record is one that the command continues, and its check passes after a run" {
+    save_recipes
+    recipe 'Once on any host' 2 | sed s/2027/2020/g | tee "$T/shown" >"$A/locks/backup.runs"
+    run -1 follow 'Once on any host' 3
+    daily
+    follow 'Once on any host' 3
+    sync "$A"
+    head -n 3 "$A/locks/backup.runs" | cmp - "$T/shown"
 }

@@ -144,7 +144,7 @@ enter()
 @test "in an outage, each recipe of the manual fails with a message" {
     load ../lib/recipes
     block() { PAGE=script-locks recipe "$1" "$2" MOUNT; }
-    printf '%s\0%s\0%s' "$(block 'One line for cron' 1 | cut -d ' ' -f 7-)" "$(block 'Taking a lock' 1)" "$(block cron 2)" \
+    printf '%s\0%s\0%s' "$(block 'One at a time' 1)" "$(block 'One at a time' 2)" "$(lock_recipe 'A quiet script' 1 MOUNT)" \
         >"$T/recipes"
     play outage_is_loud
 }

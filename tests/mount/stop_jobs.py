@@ -425,8 +425,7 @@ def notices(world):
 def outage_is_loud(world):
     """The recipes of the manual, on a host that has cached the lock of a job when it is cut off."""
     host = world.host('jobs', 1, 'stop_jobs,timeo=3', is_remote=True)
-    for name in 'locks/backup', 'done':
-        os.mkdir(f'{world.near.root}/{name}')
+    os.mkdir(f'{world.near.root}/locks/backup')
     write(f'{world.near.root}/locks/backup.lock', b'')
     sync(host.root)
     assert sorted(os.listdir(f'{host.root}/locks')) == ['backup', 'backup.lock'] and os.path.isdir(f'{host.root}/locks/backup')
