@@ -35,7 +35,7 @@ start_job()
     wait_for 30 test -e "$T/began"
 }
 
-results() { sync "$A" && prints "$*" awk 'NR > 1 { printf "%s%s", blank, $5; blank = " " }' "$A/job"; }
+results() { sync -d "$A" && prints "$*" awk 'NR > 1 { printf "%s%s", blank, $5; blank = " " }' "$A/job"; }
 
 # json_has CONDITION: $output is one object that meets it.
 json_has() { jq -se "length == 1 and (.[0] | $1)" <<<"$output"; }
@@ -44,6 +44,7 @@ json_has() { jq -se "length == 1 and (.[0] | $1)" <<<"$output"; }
 become_guest()
 {
     needs_root
+    needs_namespaces
     install -d -o 1000 "$A/team"
     (umask 077 && ctl 1 key add "host-${BATS_TEST_TMPDIR##*/}" >"$T/k.key")
     mount_with k -o "key=$T/k.key" "127.0.0.1:${CLIENT_PORTS[1]}/team"
@@ -106,7 +107,7 @@ become_guest()
     next_tick
     prints ran once --mount "$T/k" '/team/my \job' -- echo ran
     : >"$T/k/roots"
-    sync "$T/k"
+    sync -d "$T/k"
     run -125 once "$T/k/roots" -- false
     [[ $output == *'(ACCESS)' && ! -s $T/k/roots ]]
 }
@@ -150,7 +151,7 @@ become_guest()
 
 @test "a retry takes over from a host that has died with only a claim" {
     once "$A/job" -- true
-    sync "$A"
+    sync -d "$A"
     sed -i 's/ ok / claimed /' "$A/job"
     prints ran once --server "$(servers)" --retries 1 /job -- echo ran
     results lost ok
@@ -178,7 +179,7 @@ become_guest()
         json_has '.text | contains("no record")'
         run -125 quorumctl once --check 1h "$A/$name"
     done
-    sync "$A"
+    sync -d "$A"
     has "$A/text" precious
 }
 
@@ -193,7 +194,7 @@ become_guest()
     run -0 --separate-stderr once --json --session-timeout 10 "$A/job" -- true
     json_has .warning
     quorumctl create --lifetime lock "$A/locks"
-    sync "$A"
+    sync -d "$A"
     mkdir "$A/locks/job"
     run -122 --separate-stderr once --json "$A/locks/job" -- true
     json_has '.error == "BUSY"'
