@@ -46,7 +46,7 @@ setup_file()
 {
     local i
     [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
-    needs_root
+    needs_machine
     ensemble_setup
     export T
     start_machine_host

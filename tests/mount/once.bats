@@ -119,6 +119,25 @@ become_guest()
     script -qec "${ONCE[*]} $B/job -- false" /dev/null </dev/null | grep "$(uname -n) has the tick"
 }
 
+@test "it works through a link, with a key for one directory or without root, and in a mount without a key over TCP" {
+    become_guest
+    chmod 777 "$A/team"
+    ln -s job "$A/team/link"
+    install -o 1000 -m 666 /dev/null "$A/team/job"
+    install -m 600 /dev/null "$T/confined.key"
+    mount_with_key confined --path /team
+    install -m 600 /dev/null "$T/rootless.key"
+    mount_with_key rootless --no-root
+    mount_with plain "127.0.0.1:${CLIENT_PORTS[1]}"
+    for path in "$T"/{k,confined,rootless/team,plain/team}/link; do
+        next_tick
+        prints ran quorumctl once --per 1h "$path" -- echo ran
+        next_tick
+        prints ran as 1000 "$T/quorumctl" once --per 1h "$path" -- echo ran
+        prints '' once "$T/k/job" -- echo ran
+    done
+}
+
 @test "retries wait, run in turn until one succeeds, and the rest leave no line" {
     local retries=() first
     start_job --retries 3 "$A/job"
