@@ -119,6 +119,12 @@ become_guest()
     script -qec "${ONCE[*]} $B/job -- false" /dev/null </dev/null | grep "$(uname -n) has the tick"
 }
 
+@test "with closed standard descriptors, it keeps the job's status, and lost output is still a failure" {
+    run -7 sh -c '"$@" <&- >&- 2>&-' - "${ONCE[@]}" "$A/job" -- sh -c 'exit 7'
+    results exit-7
+    run -1 sh -c 'quorumctl get "$A/job" >&-'
+}
+
 @test "it works through a link, with a key for one directory or without root, and in a mount without a key over TCP" {
     become_guest
     chmod 777 "$A/team"
