@@ -79,6 +79,14 @@ kill_tree()
     MINUTE=week-2 prints ran cron-once.sh "$A/job" echo ran
 }
 
+@test "cron-once and rolling-restart: nothing runs after a failed barrier" {
+    mkdir "$T/failing"
+    install /dev/stdin "$T/failing/sync" <<<$'#!/bin/sh\nexit 9'
+    PATH=$T/failing:$PATH run -9 cron-once.sh "$A/job" touch "$T/ran"
+    PATH=$T/failing:$PATH run -9 rolling-restart.sh "$A/web" 1 'touch "$T/ran"' true
+    [ ! -e "$T/ran" ]
+}
+
 @test "cron-once: it finds the archive's quorumctl with the PATH of cron" {
     prints ran unshare --mount sh -ec 'mount --bind "$QUORUMFS_BIN" /usr/local/bin; exec env -i PATH=/usr/bin:/bin "$@"' - \
         "$(command -v cron-once.sh)" "$A/job" echo ran
