@@ -74,6 +74,10 @@ void replica_peer_connected(struct replica *replica, uint64_t id);
 /* Reports that the incoming connection from the peer has closed. */
 void replica_peer_closed(struct replica *replica, uint64_t id);
 
+/* Reports that the peer has connected from the host `newer`, while it was connected from the host `older`. */
+void replica_peer_displaced(struct replica *replica, uint64_t id, const char *older,
+                            const char *newer);
+
 /* Reports that a part of a message from the peer has arrived. */
 void replica_peer_sending(struct replica *replica, uint64_t id);
 

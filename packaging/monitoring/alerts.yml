@@ -101,6 +101,13 @@ groups:
         annotations:
           summary: The data of member {{ $labels.member }} differs from that of others
           description: Nothing repairs this by itself. `quorumctl verify` names the remedy.
+      - alert: QuorumfsMemberCloned
+        expr: max by (job, namespace, ensemble, member) (quorumfs_member_risk{reason="cloned"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Two machines act as member {{ $labels.member }}
+          description: That can lose writes. `quorumctl status` names both addresses; stop the clone.
       - alert: QuorumfsCertificateExpires
         expr: max by (job, namespace, ensemble, member) (quorumfs_member_risk{reason="certificate"}) == 1
         for: 1m

@@ -128,6 +128,7 @@ static void check_member(const struct replica *replica, const struct raft_member
                                   .role = member->voter ? "voter" : "learner",
                                   .is_voter = member->voter,
                                   .is_self = member->id == replica->identity.id};
+    out->has[RISK_CLONED] = reports_clone_addresses(replica, member->id) != NULL;
     check_connection(replica, peer, &progress, out);
     if (out->has[RISK_UNREACHABLE]) {
         return;
@@ -229,6 +230,11 @@ static void say_risk(const struct replica *replica, const struct health_member *
         SAY(text,
             "the data of member %" PRIu64 " differs from that of others: see 'quorumctl verify'",
             member->id);
+        break;
+    case RISK_CLONED:
+        SAY(text,
+            "two machines act as member %" PRIu64 ", at %s, which can lose writes: stop the clone",
+            member->id, reports_clone_addresses(replica, member->id));
         break;
     case RISK_CERTIFICATE:
         SAY(text, "a certificate in %s of member %" PRIu64 " %s",
@@ -538,7 +544,8 @@ const char *health_risk_name(enum health_risk risk)
                                                     [RISK_CLOCK] = "clock",
                                                     [RISK_CERTIFICATE] = "certificate",
                                                     [RISK_DAMAGED] = "damaged",
-                                                    [RISK_DIFFERS] = "differs"};
+                                                    [RISK_DIFFERS] = "differs",
+                                                    [RISK_CLONED] = "cloned"};
 
     return names[risk];
 }

@@ -26,8 +26,9 @@ enum health_risk {
     RISK_CERTIFICATE,
     RISK_DAMAGED,
     RISK_DIFFERS, /* a scrub has found good checksums, but other rows */
+    RISK_CLONED,  /* two machines take part as this member */
 };
-#define HEALTH_RISKS 7u
+#define HEALTH_RISKS 8u
 
 struct health_member {
     uint64_t id;

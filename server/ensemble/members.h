@@ -52,6 +52,18 @@ struct peer_retention {
     uint64_t goal_index; /* the peer has caught up if it has this entry at the next check */
 };
 
+#define CLONE_TEXT_BYTES 128u /* holds "A and B" for two IPv6 addresses */
+
+struct peer_clones {
+    /* The latest run of connections of this peer that have each displaced one from another address. */
+    uint64_t displacements;
+    uint64_t displaced_ms;
+    char addresses[CLONE_TEXT_BYTES];
+    /* From the peer's last report. */
+    uint64_t reported_member;
+    char reported_addresses[CLONE_TEXT_BYTES];
+};
+
 /* Another replica, with each module's state about it. */
 struct peer {
     /* From the peer's hello. */
@@ -91,6 +103,7 @@ struct peer {
     uint32_t priority;
     uint32_t publish_addresses; /* an enum zk_publish */
     struct goal goal;
+    struct peer_clones clones;
     /* retention.c */
     struct peer_retention retention;
     /* pasts.c */

@@ -8,6 +8,7 @@
  */
 #include "server/ensemble/reports.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/text.h"
@@ -25,6 +26,64 @@
 /* A peer counts as unreachable after this much silence, provided that the peer is expected to send messages. */
 #define SILENT_MS   3000u
 #define LATE_ROUNDS 5u /* a member is late if it lacks an entry for this many rounds */
+/* A replica that moves displaces its own dead connection once, and once more if it moves back. A clone and its original
+ * go on, because each dials again within a second. */
+#define CLONE_DISPLACEMENTS 3u
+#define CLONE_QUIET_MS      10000u /* a run of displacements ends after this time without one */
+
+/* ---- clones ---- */
+
+static bool is_recent(const struct replica *replica, uint64_t time_ms)
+{
+    return replica->now_ms - time_ms < CLONE_QUIET_MS;
+}
+
+static bool sees_clone(const struct replica *replica, const struct peer *peer)
+{
+    return peer->clones.displacements >= CLONE_DISPLACEMENTS &&
+           is_recent(replica, peer->clones.displaced_ms);
+}
+
+void reports_displaced(const struct replica *replica, struct peer *peer, const char *older,
+                       const char *newer)
+{
+    struct peer_clones *clones = &peer->clones;
+    bool is_sorted = strcmp(older, newer) < 0; /* The text must not flicker. */
+
+    if (!is_recent(replica, clones->displaced_ms)) {
+        clones->displacements = 0;
+    }
+    clones->displacements++;
+    clones->displaced_ms = replica->now_ms;
+    (void)snprintf(clones->addresses, sizeof clones->addresses, "%s and %s",
+                   is_sorted ? older : newer, is_sorted ? newer : older);
+}
+
+const char *reports_clone_addresses(const struct replica *replica, uint64_t id)
+{
+    for (size_t i = 0; i < replica->peers->count; i++) {
+        const struct peer *peer = &replica->peers->peer[i];
+        if (peer->id == id && sees_clone(replica, peer)) {
+            return peer->clones.addresses;
+        }
+        if (peer->clones.reported_member == id && is_recent(replica, peer->report_ms)) {
+            return peer->clones.reported_addresses;
+        }
+    }
+    return NULL;
+}
+
+/* A clone never dials its original, so that one learns of it only from the others. */
+static void report_clone(const struct replica *replica, Wire__Report *report)
+{
+    for (size_t i = 0; i < replica->peers->count; i++) {
+        const struct peer *peer = &replica->peers->peer[i];
+        if (sees_clone(replica, peer)) {
+            report->cloned_member = peer->id;
+            report->clone_addresses = wire_text(peer->clones.addresses);
+        }
+    }
+}
 
 /* ---- rounds ---- */
 
@@ -154,6 +213,7 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
             contradicted[report.n_contradicted++] = replica->peers->peer[i].id;
         }
     }
+    report_clone(replica, &report);
     replica->env.disk_use(replica->env.context, &use);
     report.disk_bytes = use.total;
     report.disk_free_bytes = use.free;
@@ -281,6 +341,9 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
     from->wanted_scrub_index = report->wanted_scrub_index;
     from->priority = report->priority;
     from->publish_addresses = report->publish_addresses;
+    from->clones.reported_member = report->cloned_member;
+    text_plain(from->clones.reported_addresses, sizeof from->clones.reported_addresses,
+               report->clone_addresses.data, report->clone_addresses.len);
     pasts_take_report(replica, from, report);
     from->disk_bytes = report->disk_bytes;
     from->disk_free_bytes = report->disk_free_bytes;

@@ -34,6 +34,12 @@ struct reports {
     struct progress progress[MEMBERS_MAX];
 };
 
+/* Records that the peer's connection from the host `newer` has displaced its connection from `older`. */
+void reports_displaced(const struct replica *replica, struct peer *peer, const char *older,
+                       const char *newer);
+/* Returns "A and B" while two addresses keep displacing each other as this member, here or at a peer. Otherwise NULL. */
+const char *reports_clone_addresses(const struct replica *replica, uint64_t id);
+
 /* Sends the report when it is due. `clock_ns` is the clock of this machine. */
 void reports_iteration(const struct replica *replica, int64_t clock_ns);
 /* Makes the next iteration send a report. */

@@ -201,18 +201,32 @@ static void refuse_peer(struct peer_conn *conn, const char *why)
     stream_end(conn->stream); /* the handshake deadline still applies */
 }
 
+struct host_text {
+    char text[INET6_ADDRSTRLEN + sizeof("[]")];
+};
+
+static struct host_text host_of(const struct peer_conn *conn)
+{
+    const char *port = strrchr(conn->address, ':');
+    struct host_text host;
+
+    text_plain(host.text, sizeof(host.text), conn->address,
+               port != NULL ? (size_t)(port - conn->address) : 0);
+    return host;
+}
+
 /* A clone of a replica's machine has its id and its key, so the two take each other's place. */
 static void warn_if_displacing(const struct peer_conn *conn)
 {
-    const char *port = strrchr(conn->address, ':');
-    size_t host_len = port != NULL ? (size_t)(port + 1 - conn->address) : 0;
     const struct peer_conn *older = NULL;
 
     LIST_FOREACH(older, &conn->conns->all, link)
     {
         if (older->id == conn->id && !is_dialer(older) && !older->is_bulk &&
             older->handshake.use == USE_CONTROL &&
-            strncmp(older->address, conn->address, host_len) != 0) {
+            strcmp(host_of(older).text, host_of(conn).text) != 0) {
+            replica_peer_displaced(conn->conns->replica, conn->id, host_of(older).text,
+                                   host_of(conn).text);
             refusal_log("net", "peer_displaced", "address", conn->address,
                         "this replica is also connected from another address",
                         "peer=%" PRIu64

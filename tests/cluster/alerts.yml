@@ -212,6 +212,15 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorumfsDataDamaged",member="1"}', value: 1}
           - {labels: '{alertname="QuorumfsDataDiffers",member="2"}', value: 1}
+  - name: a clone is reported although only one replica sees it
+    interval: 1m
+    input_series:
+      - {series: 'quorumfs_member_risk{instance="a",member="2",reason="cloned"}', values: '1x10'}
+      - {series: 'quorumfs_member_risk{instance="b",member="2",reason="cloned"}', values: '0x10'}
+    promql_expr_test:
+      - expr: count by (member) (ALERTS{alertname="QuorumfsMemberCloned",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{member="2"}', value: 1}]
   - name: a certificate warns before it expires, and is critical afterwards
     interval: 1m
     input_series:

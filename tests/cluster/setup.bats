@@ -110,7 +110,7 @@ load ../lib/fresh_hosts
 }
 
 # bats test_tags=large
-@test "a replica logs both addresses if a clone takes the place of its peer" {
+@test "the log and the health name both addresses while a clone takes the place of a replica" {
     HOSTS_ARE='host1 host2'
     first_host_begins
     on_host 2 quorumctl setup $HOSTS_ARE <<<"$CODE"
@@ -121,4 +121,10 @@ load ../lib/fresh_hosts
     not on_host 1 grep peer_displaced /run/log
     on_host 3 systemctl --no-block enable --now quorumd
     wait_for 20 on_host 1 grep 'peer_displaced address=10.77.0.3:.* previous_address=10.77.0.2:' /run/log
+    for i in 1 2; do
+        wait_for 60 gives 'any(.health.reasons[]; .kind == "cloned" and (.text | contains("10.77.0.2 and 10.77.0.3")))' \
+            on_host "$i" quorumctl --json status
+    done
+    on_host 3 sh -c 'kill -KILL "$(pidof quorumd)"'
+    wait_for 60 gives '.health.state == "works"' on_host 1 quorumctl --json status
 }

@@ -120,6 +120,29 @@ TEST_F(a_member_of_an_older_release_has_no_figures_and_may_be_silent)
     assert_string_equal(summary(), "at risk: the disk of member 3 is nearly full");
 }
 
+TEST_F(two_addresses_that_keep_displacing_each_other_are_a_risk_but_moves_are_not)
+{
+    for (uint64_t seconds = 0; seconds <= 60; seconds += 20) {
+        iteration_at(seconds);
+        replica_peer_displaced(world.replica, 3, "a", "b");
+        replica_peer_displaced(world.replica, 3, "b", "a");
+        assert_string_equal(summary(), "works");
+    }
+    replica_peer_displaced(world.replica, 3, "a", "b");
+    assert_contains(summary(), "at risk: two machines act as member 3, at a and b");
+    iteration_at(70);
+    assert_string_equal(summary(), "works");
+}
+
+TEST_F(a_replica_learns_of_its_own_clone_from_a_recent_report)
+{
+    assert_ok(report(
+        3, WIRE(Report, report, .cloned_member = 1, .clone_addresses = wire_text("a and b"))));
+    assert_contains(summary(), "at risk: two machines act as member 1, at a and b");
+    iteration_at(10);
+    assert_string_equal(summary(), "works");
+}
+
 TEST_F(a_certificate_is_a_risk_before_it_begins_and_from_30_days_before_its_end)
 {
     const uint32_t day_s = 86400;
