@@ -180,7 +180,7 @@ begin_rollback()
     echo v2 >"$T/new/conf"
     remote --key "$T/ci.key" deploy "$T/new" /config/app
     wait_for 20 prints '* ci *idle since*' q hosts
-    gives 'all(.hosts[]; .away_since_ns == null)' q --json hosts
+    gives '.hosts[] | select(.key == "ci") | .idle_since_ns > 0 and .away_since_ns == .idle_since_ns' q --json hosts
 }
 
 @test "a host is away after its service under run or elect has ended, but idle after a job under lock" {
@@ -192,6 +192,6 @@ begin_rollback()
     remote --key "$T/elect.key" elect /leader -- true
     remote --key "$T/lock.key" lock /job -- true
     run -1 remote --key "$T/lock.key" elect /leader # only looks
-    wait_for 20 gives '[.hosts[] | select(.away_since_ns != null).key] | sort == ["elect", "run"]' q --json hosts
+    wait_for 20 gives '[.hosts[] | select(.away_since_ns != .idle_since_ns).key] | sort == ["elect", "run"]' q --json hosts
     wait_for 20 gives '[.hosts[] | select(.idle_since_ns != null).key] == ["lock"]' q --json hosts
 }

@@ -189,8 +189,7 @@ static void print_json(const struct list *list)
                    FIELD_OR_NULL(mirror != NULL, "mirror_age_ms", host->mirror_age_ms),
                    FIELD("mount_options", options_json(host->mount_options)),
                    FLAG("connected", host->connected),
-                   FIELD_OR_NULL(!host->connected && !host->commands_only, "away_since_ns",
-                                 host->seen_ms * 1000000),
+                   FIELD_OR_NULL(!host->connected, "away_since_ns", host->seen_ms * 1000000),
                    FIELD_IF(!host->connected && host->commands_only, "idle_since_ns",
                             host->seen_ms * 1000000)));
     }
