@@ -315,6 +315,7 @@ void client_status(const struct client *client, struct client_status *out)
     out->server =
         client->phase >= PHASE_WELCOMED ? client->servers.list[client->server].address : "";
     out->root = client->replica.root != NULL ? client->replica.root : "/";
+    out->key = client->options.key;
     out->roster = client->discovery.roster;
     out->lineage = client->attach.lineage;
     out->ensemble = client->attach.ensemble;

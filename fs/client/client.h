@@ -64,7 +64,7 @@ struct client_options {
     /* "unix:/path,host:port,...", tried round-robin in this order. A mount reorders them (servers_spread). */
     const char *servers;
     /* NULL, or the path of a mount's relay file (relay_socket.h), which is then the last server. `servers` may then be
-     * NULL. A relay passes on only the requests of locks and ephemeral nodes, and no watches. */
+     * NULL. A relay passes on only reads by path and the requests of locks and ephemeral nodes; no watches. */
     const char *relay;
     const char *program; /* program name, shown in the replica's status */
     /* The host name shown in the replica's status, or NULL for the system's host name. The string must outlive the
@@ -237,8 +237,9 @@ struct client_status {
     /* The time (CLOCK_BOOTTIME) since which reads might return stale data. 0 while the client is connected and a leader
      * is known. */
     uint64_t stale_since_ms;
-    const char *server;      /* the address in use, "" if none; valid until the next iteration */
-    const char *roster;      /* roster.h; valid until the next iteration */
+    const char *server;        /* the address in use, "" if none; valid until the next iteration */
+    const char *roster;        /* roster.h; valid until the next iteration */
+    const struct tls_psk *key; /* the key in use, or NULL; owned by the client */
     bool is_key_refused;     /* the replicas keep refusing the key, so it was removed or replaced */
     const uint8_t *ensemble; /* its id; zeros until a replica has answered */
     bool is_reached;         /* a server has accepted the connection, but need not have answered */

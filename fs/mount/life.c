@@ -24,6 +24,7 @@
 #include "fs/mount/changes/changes.h"
 #include "fs/mount/changes/copy_switch.h"
 #include "fs/mount/control/own.h"
+#include "fs/mount/fixed_root.h"
 #include "fs/mount/former_session.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
@@ -74,8 +75,9 @@ struct life {
     struct mount_options *options;
     uv_loop_t loop;
     enum phase phase;
-    struct life_start given; /* `started` is set to NULL after it has been called */
-    bool is_delayed;         /* the start has taken longer than START_DEADLINE_MS */
+    struct life_start given;   /* `started` is set to NULL after it has been called */
+    bool is_delayed;           /* the start has taken longer than START_DEADLINE_MS */
+    const struct tls_psk *key; /* given.key, or that of the previous process */
     struct reload reload;
     int exit_code;
     uint64_t inherited_losses;
@@ -381,6 +383,9 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
     }
     mount->root_ino = answer->attr->ino;
     mount->handover->head->root_ino = mount->root_ino;
+    /* Unlike snprintf, this never leaves the path of an earlier process empty for a moment. */
+    memcpy(mount->handover->access->root, life->options->subtree,
+           strnlen(life->options->subtree, PATH_BYTES_MAX));
     struct inode *root = inode_take(mount, answer->attr, answer->grant, true /* make */);
     if (root == NULL) {
         fail_start(life);
@@ -397,23 +402,25 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
 }
 
 /* Applies the key's limits: a key for one directory mounts that directory, and a read-only key mounts read-only. */
-static void apply_key_limits(struct life *life)
+static enum err apply_key_limits(struct life *life)
 {
     struct mount_options *options = life->options;
     struct client_status status = mount_status(&life->mount);
     mirroring_saved_limits(&life->mount, &status);
     options->read_only = options->read_only || status.read_only;
     life->mount.names_callers = status.no_root;
-    if (strcmp(options->subtree, "/") == 0 && strcmp(status.root, "/") != 0) {
-        /* An error can be ignored here. The mount then looks up "/", and the start fails because the replica refuses
-         * that lookup. */
-        (void)mount_options_enter(options, status.root);
+    if (!mount_is_whole_tree(&life->mount)) {
+        return ERR_OK;
     }
+    return mount_options_enter(options, mount_default_root(&life->mount, status.root));
 }
 
 static void find_root(struct life *life)
 {
-    apply_key_limits(life);
+    if (apply_key_limits(life) != ERR_OK) {
+        fail_start(life);
+        return;
+    }
     const char *path = life->options->subtree;
     life->phase = LIFE_ROOT;
     life->seeks_former_root = false;
@@ -456,6 +463,21 @@ static void keep_roster(void *arg, const char *roster, const char *warning)
     (void)snprintf(access->roster, sizeof access->roster, "%s", roster);
 }
 
+/* Saves a key that a replica has accepted for the next process, or starts over with the previous one (fixed_root.h). */
+static void keep_key(struct life *life, const struct client_status *status)
+{
+    struct handover_access *access = life->mount.handover->access;
+    if (status->key == NULL) {
+        return;
+    }
+    if (fixed_root_check_key(life->options, access->root, status->root)) {
+        access->key = *status->key;
+    } else if (life->phase == LIFE_CONNECT && life->key != &access->key) {
+        access->skips_key_file = true;
+        supervisor_restart();
+    }
+}
+
 static void on_state(void *arg, enum client_state state)
 {
     struct life *life = arg;
@@ -471,6 +493,7 @@ static void on_state(void *arg, enum client_state state)
         return;
     }
     struct client_status status = mount_status(mount);
+    keep_key(life, &status);
     mount->handover->head->session = status.session;
     if (life->phase <= LIFE_ROOT && status.is_attached &&
         mount->handover->head->zxid_seen > status.replica_zxid) {
@@ -628,10 +651,17 @@ static enum err inherit(struct life *life)
     if (old.remounted != REMOUNTED_NOT) {
         life->options->read_only = old.remounted == REMOUNTED_READ_ONLY;
     }
-    if (life->given.key->name[0] != '\0') {
-        handover->access->key = *life->given.key;
+    struct handover_access *access = handover->access;
+    if (supervisor_has_restarted()) {
+        fixed_root_recover(life->options, access->root);
     }
-    if (life->options->key_file != NULL && handover->access->key.name[0] == '\0') {
+    if (access->key.name[0] == '\0') {
+        access->key = *life->given.key;
+    }
+    bool uses_file = life->given.key->name[0] != '\0' && !access->skips_key_file;
+    life->key = uses_file ? life->given.key : &access->key;
+    access->skips_key_file = false;
+    if (life->options->key_file != NULL && life->key->name[0] == '\0') {
         (void)buffer_printf(&life->error, "cannot read the key file '%s'", life->options->key_file);
         return ERR_CONFIG;
     }
@@ -653,7 +683,7 @@ static enum err start(struct life *life)
                                      .program = "quorumfs",
                                      .host = life->options->name,
                                      .mount_options = life->options->shown,
-                                     .key = life->options->key_file != NULL ? &access->key : NULL,
+                                     .key = life->options->key_file != NULL ? life->key : NULL,
                                      .key_file = life->options->key_file,
                                      .kept_addresses = access->addresses,
                                      .members = {.is_wanted = true,

@@ -37,6 +37,7 @@
  * lacks_resend, and the number of stopped jobs. */
 #define VARIABLE       "QUORUMFS_HOLDER"
 #define TRIAL_VARIABLE "QUORUMFS_TRIAL"
+#define ROOT_VARIABLE  "QUORUMFS_TRIAL_ROOT"
 /* Up to version 0.3.0, a program cannot take over if the kernel lacks resending, but passes a trial with the exit code 0.
  * So on such a kernel the variable has this value, and asks for another code. */
 #define TRIAL_WITHOUT_RESEND      "no-resend"
@@ -120,6 +121,12 @@ bool supervisor_is_trial(void)
 int supervisor_trial_code(void)
 {
     return supervisor.lacks_resend ? TRIAL_WITHOUT_RESEND_CODE : 0;
+}
+
+const char *supervisor_trial_root(void)
+{
+    const char *root = getenv(ROOT_VARIABLE);
+    return root != NULL ? root : "";
 }
 
 int supervisor_memory(void)
@@ -254,7 +261,9 @@ static _Noreturn void exec_trial(void)
     const sigset_t set = ending_signals();
     (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
     (void)alarm(TRIAL_S_MAX);
-    if (argv != NULL &&
+    char root[PATH_BYTES_MAX + 1];
+    handover_read_root(supervisor.memory, root);
+    if (argv != NULL && setenv(ROOT_VARIABLE, root, /* overwrite */ 1) == 0 &&
         setenv(TRIAL_VARIABLE, supervisor.lacks_resend ? TRIAL_WITHOUT_RESEND : "1",
                /* overwrite */ 1) == 0 &&
         (supervisor.dir < 0 || fchdir(supervisor.dir) == 0)) {

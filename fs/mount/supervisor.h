@@ -28,6 +28,9 @@ bool supervisor_is_trial(void);
 /* Returns the exit code by which a trial tells the supervisor that it has passed. */
 int supervisor_trial_code(void);
 
+/* Runs in a trial. Returns the path in the tree that is mounted, or "" if the supervisor is too old to tell. */
+const char *supervisor_trial_root(void);
+
 /* True if a supervisor has restarted this program. In that case no parent is waiting for the result of the
  * start. */
 bool supervisor_has_restarted(void);

@@ -5,12 +5,15 @@
  */
 #include "fs/mount/trial.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/check.h"
 #include "common/base/logging.h"
 #include "common/host/key_file.h"
+#include "fs/mount/fixed_root.h"
 #include "fs/mount/nodes/inode.h"
+#include "fs/mount/supervisor.h"
 
 #define TRIAL_MS 10000u
 
@@ -18,6 +21,7 @@ struct trial {
     const struct mount_options *options;
     struct client *client; /* NULL once the trial has ended */
     uv_timer_t timer;
+    char root[PATH_BYTES_MAX + 1]; /* the directory that the mount shows; empty if unknown */
     bool has_passed;
     struct buffer error;
 };
@@ -29,10 +33,23 @@ static void end(struct trial *trial)
     uv_close((uv_handle_t *)&trial->timer, NULL);
 }
 
+/* Returns the directory that a new mount would show. */
+static const char *next_root(const struct trial *trial)
+{
+    struct client_status status;
+    client_status(trial->client, &status);
+    return strcmp(trial->options->subtree, "/") == 0 ? status.root : trial->options->subtree;
+}
+
 static void on_root(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct trial *trial = arg;
     if (trial->client == NULL) {
+        return;
+    }
+    if (trial->root[0] != '\0' && strcmp(trial->root, next_root(trial)) != 0) {
+        fixed_root_explain(trial->root, next_root(trial), &trial->error);
+        end(trial);
         return;
     }
     trial->has_passed =
@@ -49,8 +66,7 @@ static void on_state(void *arg, enum client_state state)
     enum err err = ERR_OK;
     client_status(trial->client, &status);
     if (state == CLIENT_READY && status.is_attached) {
-        const char *subtree = trial->options->subtree;
-        const char *path = strcmp(subtree, "/") == 0 ? status.root : subtree;
+        const char *path = next_root(trial);
         (void)client_call(trial->client, REQUEST_LOOKUP(AT_PATH(path, strlen(path))),
                           &(struct call_options){.done = on_root, .arg = trial}, &err);
     }
@@ -77,6 +93,8 @@ int trial_run(const struct mount_options *options)
                                           .state = on_state,
                                           .arg = &trial};
     uv_loop_t loop;
+    (void)snprintf(trial.root, sizeof trial.root, "%s", supervisor_trial_root());
+    fixed_root_recover(options, trial.root);
     CHECK(uv_loop_init(&loop) == 0);
     if ((client.key == NULL ||
          key_file_read(options->key_file, key.name, key.secret, &trial.error) == ERR_OK) &&

@@ -7,5 +7,6 @@
 
 #include "fs/mount/base/mount_options.h"
 
-/* Reads the key, opens a session and looks up the mounted directory. Returns the exit code; a failure is logged. */
+/* Reads the key, opens a session and looks up the mounted directory, which the key must not change. Returns the exit
+ * code; a failure is logged. */
 int trial_run(const struct mount_options *options);

@@ -192,3 +192,44 @@ start()
     inside mkdir "$A/new"
     inside umount /etc/ssl
 }
+
+# takes_key NAME OPTION...: replaces the key file of $A.
+takes_key() { ctl 1 key add "$@" --output "$T/$1.key" && mv "$T/$1.key" "$T/a.key"; }
+
+# keeps_root OPTIONS: a mount of /config meets a key for another directory, and then one for the whole tree.
+keeps_root()
+{
+    local path starts=1
+    start
+    ctl 1 create -p /config/conf inner
+    ctl 1 create -p /other/conf other
+    takes_key narrow --path /config
+    mount_with a -o "key=$T/a.key,$1" "$SERVER"
+    for path in /other /; do
+        takes_key "key$starts" --path "$path"
+        wait_for 20 can_reload "${HOLDERS[a]}"
+        kill -HUP "${HOLDERS[a]}"
+        wait_for 20 logs "at=trial event=failed.*key is for '$path'.*systemctl restart"
+        kill -9 "$(server)"
+        wait_for 30 logs event=mounted $((++starts))
+        logs "event=root_kept.*key is for '$path'"
+        [[ $1 != mirror* ]] || wait_for 20 is_figure "$A" mirror current
+        has "$A/conf" inner
+        mkdir "$A/$starts"
+        ctl 1 stat "/config/$starts"
+    done
+}
+
+# bats test_tags=large
+@test "neither a reload nor a crash gives a mount the directory of a new key" {
+    keeps_root rw
+    prints inner "$QUORUMFS_BIN/quorumctl" get "$A/conf"
+    takes_key same --path /config
+    kill -HUP "${HOLDERS[a]}"
+    wait_for 20 logs event=mounted 4
+}
+
+# bats test_tags=large
+@test "a mount with a mirror and a name of its own keeps its directory too" {
+    keeps_root "mirror=$T/saved,fsname=mine"
+}

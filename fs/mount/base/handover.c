@@ -115,6 +115,13 @@ void handover_close(struct handover *handover)
     }
 }
 
+void handover_read_root(int fd, char out[static PATH_BYTES_MAX + 1])
+{
+    ssize_t len =
+        pread(fd, out, PATH_BYTES_MAX, STATE_BYTES + offsetof(struct handover_access, root));
+    out[len > 0 ? len : 0] = '\0';
+}
+
 struct handover_node *handover_node_new(struct handover *handover, uint64_t ino)
 {
     struct handover_head *head = handover->head;

@@ -154,6 +154,10 @@ struct handover_access {
     char roster[ROSTER_BYTES];
     struct client_key
         left_session; /* of the process before the last reload; an older program leaves none */
+    /* The path in the tree that was mounted first, and that every later process mounts. An older program leaves it empty. */
+    char root[PATH_BYTES_MAX + 1];
+    bool
+        skips_key_file; /* the next process uses `key`, because the file's key does not reach `root` */
 };
 
 #define HANDOVER_CONDITIONS_MAX 4096u
@@ -244,6 +248,9 @@ int handover_create(void);
  * NULL if the memory cannot be mapped. */
 struct handover *handover_open(int fd);
 void handover_close(struct handover *handover);
+
+/* Copies handover_access.root without changing the memory. The result is empty if it is unknown. */
+void handover_read_root(int fd, char out[static PATH_BYTES_MAX + 1]);
 
 /* Erases all state except `access`, `conditions` and `losses`, for a new FUSE connection. */
 void handover_clear(struct handover *handover);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/clock.h"
+#include "fs/mount/base/handover.h"
 
 /* Interval between queries of the feature level. The query is repeated because replicas may be upgraded while the mount
  * runs. */
@@ -30,6 +31,12 @@ enum err mount_ask(const struct mount *mount, Wire__Request *request, client_ans
 bool mount_is_whole_tree(const struct mount *mount)
 {
     return strcmp(mount->options->subtree, "/") == 0;
+}
+
+const char *mount_default_root(const struct mount *mount, const char *key_root)
+{
+    const char *first = mount->handover->access->root;
+    return first[0] != '\0' ? first : key_root;
 }
 
 ProtobufCBinaryData mount_root_path(const struct mount *mount, const Wire__Answer *answer)

@@ -15,13 +15,20 @@
 /* Digests can differ a second time if directories move during the listings. So many times in a row point to a bug. */
 #define DIFFERENCES_MAX 20u
 
+/* The directory of a later key must not become the root of the copy. */
+static const char *key_root_of(const struct mirror *mirror)
+{
+    const char *root = mount_status(mirror->mount).root;
+    return strcmp(mirror->saver.subtree, "/") == 0 ? mount_default_root(mirror->mount, root) : root;
+}
+
 static void take_origin(struct mirror *mirror)
 {
     const struct client_status status = mount_status(mirror->mount);
     struct copy_origin *origin = &mirror->origin;
     memset(origin, 0, sizeof *origin);
     memcpy(origin->ensemble, status.ensemble, sizeof origin->ensemble);
-    (void)snprintf(origin->key_root, sizeof origin->key_root, "%s", status.root);
+    (void)snprintf(origin->key_root, sizeof origin->key_root, "%s", key_root_of(mirror));
     origin->read_only = status.read_only;
 }
 
@@ -122,7 +129,7 @@ void mirror_compare(struct mirror *mirror)
 {
     struct mount *mount = mirror->mount;
     const char *subtree = mirror->saver.subtree;
-    const char *path = strcmp(subtree, "/") == 0 ? mount_status(mount).root : subtree;
+    const char *path = strcmp(subtree, "/") == 0 ? key_root_of(mirror) : subtree;
     Wire__Request *request = REQUEST_MIRROR(AT_PATH(path, strlen(path)));
     enum err err = ERR_OK;
 
