@@ -1,44 +1,108 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Fuzzes the filter of a mount's relay: whatever a user writes, a request reaches the replica only with that user's
- * identity, and with no path outside the relay's directory.
+ * identity, with no path outside the relay's directory, and only if it is of a known kind. Read as a replica's message, the
+ * input must reach the user without a logged path outside.
  */
 #include "common/base/check.h"
 #include "common/node/path.h"
 #include "common/wire/frame.h"
 #include "fs/mount/control/relay_filter.h"
+#include "fs/mount/control/relay_redact.h"
 
 #define USER 1000u
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const Wire__Address *address_of(const Wire__Request *request)
+static bool is_inside(ProtobufCBinaryData path)
 {
-    if (request->body_case == WIRE__REQUEST__BODY_OP) {
-        return request->op->body_case == WIRE__OP__BODY_CREATE ? request->op->create->at : NULL;
-    }
-    if (request->body_case == WIRE__REQUEST__BODY_LOOKUP) {
-        return request->lookup->at;
-    }
-    return request->body_case == WIRE__REQUEST__BODY_DATA ? request->data->at : NULL;
+    return path_is_within(path.data, path.len, "/team", 5);
 }
 
-static void check_passed(const struct buffer *bytes)
+static bool is_allowed_change(const Wire__Op *op)
 {
-    ProtobufCMessage *unpacked = NULL;
+#define IS(kind) (op->body_case == WIRE__OP__BODY_##kind)
+    return (IS(CREATE) && is_inside(op->create->at->path)) || (IS(REMOVE) && op->remove->owned) ||
+           IS(LOCK) || IS(CANCEL) || IS(SESSION_CLOSE) || IS(REFUSED);
+#undef IS
+}
+
+static bool is_allowed(const Wire__Request *request)
+{
+#define IS(kind)           (request->body_case == WIRE__REQUEST__BODY_##kind)
+#define READS(kind, field) (IS(kind) && is_inside(request->field->at->path))
+    return (IS(OP) && is_allowed_change(request->op)) || IS(SYNC) || IS(STATUS) || IS(LOCK) ||
+           READS(LOOKUP, lookup) || (READS(DATA, data) && request->data->mzxid == 0) ||
+           READS(CHILDREN, children) || READS(XATTRS, xattrs) || READS(STATFS, statfs) ||
+           READS(LOCKS, locks) || READS(HISTORY, history) || READS(LOG, log) ||
+           (READS(ROLLOUT, rollout) && request->rollout->host.len == 0 &&
+            !request->rollout->with_names);
+}
+
+/* Removes the first frame. The caller frees its message. */
+static ProtobufCMessage *take_frame(const ProtobufCMessageDescriptor *type, struct buffer *bytes)
+{
+    ProtobufCMessage *message = NULL;
     struct frame frame;
 
     CHECK(frame_parse(bytes->data, bytes->len, &frame) == FRAME_WHOLE);
-    CHECK(wire_unpack_strict(&wire__to_replica__descriptor, frame.message, frame.message_len,
-                             &unpacked) == ERR_OK);
-    const Wire__ToReplica *message = (const Wire__ToReplica *)unpacked;
-    if (message->body_case == WIRE__TO_REPLICA__BODY_REQUEST) {
-        const Wire__Request *request = message->request;
-        const Wire__Address *at = address_of(request);
-        CHECK(request->identity->uid == USER && !request->identity->trusted);
-        CHECK(at == NULL || path_is_within(at->path.data, at->path.len, "/team", 5));
+    CHECK(wire_unpack_strict(type, frame.message, frame.message_len, &message) == ERR_OK);
+    buffer_consume(bytes, frame.total_len);
+    return message;
+}
+
+/* Plays a replica that agrees to each question of the gate. */
+static void check_request(const struct relay_scope *scope, struct relay_gate *gate,
+                          const Wire__Request *request, const struct relay_outputs *out)
+{
+    CHECK(request->identity->uid == USER && !request->identity->trusted && !request->for_mirror);
+    CHECK(is_allowed(request));
+    CHECK(relay_gate_is_busy(gate) == (request->call >= RELAY_GATE_CALL_MIN));
+    if (relay_gate_is_busy(gate)) {
+        const Wire__Answer *answer =
+            WIRE(Answer, answer, .call = request->call,
+                 .history = WIRE(History, history, .path = wire_text("/")));
+        CHECK(relay_gate_take(gate, scope, answer, out) == ERR_OK);
     }
-    wire_free(unpacked);
+}
+
+static void try_request(const struct relay_scope *scope, const Wire__ToReplica *message)
+{
+    struct buffer to_replica = {0};
+    struct buffer to_caller = {0};
+    const struct relay_outputs out = {&to_replica, &to_caller};
+    struct relay_gate gate = {0};
+
+    (void)relay_filter(scope, &gate, message, &out);
+    while (to_replica.len != 0) {
+        Wire__ToReplica *sent =
+            (Wire__ToReplica *)take_frame(&wire__to_replica__descriptor, &to_replica);
+        if (sent->body_case == WIRE__TO_REPLICA__BODY_REQUEST) {
+            check_request(scope, &gate, sent->request, &out);
+        }
+        wire_free(&sent->base);
+    }
+    CHECK(!relay_gate_is_busy(&gate));
+    buffer_done(&to_replica);
+    buffer_done(&to_caller);
+}
+
+static void try_answer(const struct relay_scope *scope, Wire__ToClient *message)
+{
+    struct buffer to_caller = {0};
+
+    if (relay_redact(scope, message, &to_caller) == ERR_OK &&
+        message->body_case == WIRE__TO_CLIENT__BODY_ANSWER) {
+        Wire__ToClient *shown =
+            (Wire__ToClient *)take_frame(&wire__to_client__descriptor, &to_caller);
+        for (size_t i = 0; i < shown->answer->n_changes; i++) {
+            const Wire__LoggedChange *change = shown->answer->changes[i];
+            CHECK(is_inside(change->path) &&
+                  (change->to_path.len == 0 || is_inside(change->to_path)));
+        }
+        wire_free(&shown->base);
+    }
+    buffer_done(&to_caller);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -47,18 +111,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                       .host = "host",
                                       .top = wire_text("/team"),
                                       .lockable_ino = 7};
-    struct buffer to_replica = {0};
-    struct buffer to_caller = {0};
     ProtobufCMessage *message = NULL;
 
     if (wire_unpack(&wire__to_replica__descriptor, data, size, &message) == ERR_OK) {
-        (void)relay_filter(&scope, (const Wire__ToReplica *)message, &to_replica, &to_caller);
+        try_request(&scope, (const Wire__ToReplica *)message);
+        wire_free(message);
     }
-    if (to_replica.len != 0) {
-        check_passed(&to_replica);
+    if (wire_unpack_strict(&wire__to_client__descriptor, data, size, &message) == ERR_OK) {
+        try_answer(&scope, (Wire__ToClient *)message);
+        wire_free(message);
     }
-    wire_free(message);
-    buffer_done(&to_replica);
-    buffer_done(&to_caller);
     return 0;
 }

@@ -11,9 +11,10 @@
  *
  * No call waits: a read fails with EAGAIN, and the caller polls.
  *
- * Invariant 1: bytes of the caller reach the replica only through relay_filter.
+ * Invariant 1: bytes of the caller reach the replica only through relay_filter, and those of the replica reach the
+ *              caller only through relay_redact.
  * Invariant 2: a relay is freed once its file is closed, its question is answered and its stream is gone.
- * Invariant 3: the replica grants the caller nothing that the kernel would refuse by modes (caller.h).
+ * Invariant 3: the replica grants the caller nothing that the kernel would refuse by modes (caller.h, relay_gate.h).
  */
 #include "fs/mount/control/own.h"
 
@@ -30,6 +31,7 @@
 #include "common/host/refusal.h"
 #include "common/net/stream.h"
 #include "fs/mount/control/relay_filter.h"
+#include "fs/mount/control/relay_redact.h"
 #include "fs/mount/control/relay_sessions.h"
 #include "fs/mount/control/relay_writes.h"
 
@@ -46,6 +48,7 @@ struct relay {
     uint64_t dir_ino;
     struct buffer dir_path;
     uint64_t lockable_ino; /* see struct relay_scope */
+    struct relay_gate gate;
     struct stream *stream; /* NULL before the path is known, and after the stream is gone */
     bool asks;             /* the request for the directory's path is in flight */
     bool is_connected;
@@ -61,6 +64,16 @@ static struct relay *relay_of(const struct fuse_file_info *fi)
     return (struct relay *)(uintptr_t)fi->fh;
 }
 
+static struct relay_scope scope_of(const struct relay *relay)
+{
+    return (struct relay_scope){.identity = &relay->caller->identity,
+                                .is_sys_admin = caller_is_capable(relay->caller, CAP_SYS_ADMIN),
+                                .host = relay->mount->options->name,
+                                .top = wire_bytes(relay->dir_path.data, relay->dir_path.len),
+                                .is_read_only = relay->mount->options->read_only,
+                                .lockable_ino = relay->lockable_ino};
+}
+
 static void free_if_unused(struct relay *relay)
 {
     if (relay->is_closed && !relay->asks && relay->stream == NULL) {
@@ -68,6 +81,7 @@ static void free_if_unused(struct relay *relay)
         relay_session_release(relay->session, uv_now(relay->mount->loop));
         relay_sessions_expire(&relay->mount->own->relay_sessions, uv_now(relay->mount->loop));
         caller_unref(relay->caller);
+        relay_gate_done(&relay->gate);
         buffer_done(&relay->dir_path);
         buffer_done(&relay->input);
         buffer_done(&relay->output);
@@ -79,6 +93,7 @@ static void free_if_unused(struct relay *relay)
 static void end(struct relay *relay)
 {
     relay->has_ended = true;
+    relay_gate_done(&relay->gate);
     if (relay->stream != NULL) {
         stream_close(relay->stream);
     }
@@ -88,7 +103,7 @@ static void end(struct relay *relay)
 static size_t waiting_bytes(const struct relay *relay)
 {
     size_t unsent = relay->stream != NULL ? stream_unsent_bytes(relay->stream) : 0;
-    return relay->input.len + relay->output.len + unsent;
+    return relay->input.len + relay->gate.held.len + relay->output.len + unsent;
 }
 
 static bool is_overfull(const struct relay *relay)
@@ -174,19 +189,18 @@ static enum err refuse_session(struct relay *relay)
 
 static enum err pass_message(struct relay *relay, const Wire__ToReplica *message)
 {
-    const struct mount_options *options = relay->mount->options;
+    struct relay_scope scope = scope_of(relay);
     char host[HOST_NAME_MAX + 1] = "";
-    (void)gethostname(host, sizeof host - 1);
-    const struct relay_scope scope = {.identity = &relay->caller->identity,
-                                      .host = options->name != NULL ? options->name : host,
-                                      .top = wire_bytes(relay->dir_path.data, relay->dir_path.len),
-                                      .is_read_only = options->read_only,
-                                      .lockable_ino = relay->lockable_ino};
+    if (scope.host == NULL) {
+        (void)gethostname(host, sizeof host - 1);
+        scope.host = host;
+    }
     struct buffer *out = stream_send_begin(relay->stream);
     if (out == NULL) {
         return ERR_CLOSED;
     }
-    enum err err = relay_filter(&scope, message, out, &relay->output);
+    enum err err =
+        relay_filter(&scope, &relay->gate, message, &(struct relay_outputs){out, &relay->output});
     stream_send_end(relay->stream, err);
     return err;
 }
@@ -210,7 +224,7 @@ static enum err pass_frame(struct relay *relay, const struct frame *frame)
     return err;
 }
 
-/* Passes on the whole frames of the input. */
+/* Passes on the whole frames of the input, until the gate holds one back. */
 static enum err pass_input(struct relay *relay)
 {
     struct buffer *input = &relay->input;
@@ -218,7 +232,7 @@ static enum err pass_input(struct relay *relay)
     enum frame_state state = FRAME_PARTIAL;
     enum err err = ERR_OK;
     size_t at = 0;
-    while (err == ERR_OK && at < input->len &&
+    while (err == ERR_OK && at < input->len && !relay_gate_is_busy(&relay->gate) &&
            (state = frame_parse(input->data + at, input->len - at, &frame)) == FRAME_WHOLE) {
         err = pass_frame(relay, &frame);
         at += frame.total_len;
@@ -229,6 +243,38 @@ static enum err pass_input(struct relay *relay)
 
 /* ---- from the replica ---- */
 
+static enum err take_gate_answer(struct relay *relay, const Wire__Answer *answer)
+{
+    const struct relay_scope scope = scope_of(relay);
+    struct buffer *out = stream_send_begin(relay->stream);
+    if (out == NULL) {
+        return ERR_CLOSED;
+    }
+    enum err err =
+        relay_gate_take(&relay->gate, &scope, answer, &(struct relay_outputs){out, &relay->output});
+    stream_send_end(relay->stream, err);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return pass_input(relay);
+}
+
+static enum err take_message(struct relay *relay, Wire__ToClient *message)
+{
+    const Wire__Answer *answer =
+        message->body_case == WIRE__TO_CLIENT__BODY_ANSWER ? message->answer : NULL;
+    if (answer != NULL && answer->call >= RELAY_GATE_CALL_MIN) {
+        return take_gate_answer(relay, answer);
+    }
+    /* A node of the past may be outside the directory by now. */
+    if (answer != NULL && answer->attr != NULL && !answer->past) {
+        relay->lockable_ino = answer->attr->ino;
+    }
+    note_answer(relay, message);
+    const struct relay_scope scope = scope_of(relay);
+    return relay_redact(&scope, message, &relay->output);
+}
+
 static void on_frame(void *arg, const struct frame *frame)
 {
     struct relay *relay = arg;
@@ -236,12 +282,7 @@ static void on_frame(void *arg, const struct frame *frame)
     enum err err =
         wire_unpack(&wire__to_client__descriptor, frame->message, frame->message_len, &unpacked);
     if (err == ERR_OK) {
-        const Wire__ToClient *message = (const Wire__ToClient *)unpacked;
-        if (message->body_case == WIRE__TO_CLIENT__BODY_ANSWER && message->answer->attr != NULL) {
-            relay->lockable_ino = message->answer->attr->ino;
-        }
-        note_answer(relay, message);
-        err = buffer_append(&relay->output, frame->message - FRAME_HEADER_BYTES, frame->total_len);
+        err = take_message(relay, (Wire__ToClient *)unpacked);
     }
     wire_free(unpacked);
     settle(relay, err);

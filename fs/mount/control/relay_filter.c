@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Invariant: every message for the replica is built anew from the fields that are named here. So a field that the
- * protocol gains later cannot pass.
+ * Invariants:
+ *   1. Every message for the replica is built anew from the fields that are named here. So a field that the protocol gains
+ *      later cannot pass.
+ *   2. Every request has the identity of the caller.
+ *   3. A node is read or created only by a path inside the relay's directory. Only locks, and the removal of the session's
+ *      own nodes, go by number.
  */
 #include "fs/mount/control/relay_filter.h"
 
@@ -14,6 +18,7 @@
 /* One message on its way. */
 struct passing {
     const struct relay_scope *scope;
+    struct relay_gate *gate;
     const Wire__Request *asked; /* NULL if the message is no request */
     struct buffer *to_replica;
     struct buffer *to_caller;
@@ -24,8 +29,8 @@ static enum err pass(const struct passing *passing, const Wire__ToReplica *messa
     return wire_frame(&message->base, NULL, 0, passing->to_replica);
 }
 
-/* Sends `request` with the numbers of the caller's request, and with the caller's identity. */
-static enum err pass_request(const struct passing *passing, Wire__Request *request)
+/* Gives `request` the numbers of the caller's request, and the caller's identity. */
+static void complete(const struct passing *passing, Wire__Request *request)
 {
     request->call = passing->asked->call;
     request->sequence = passing->asked->sequence;
@@ -34,6 +39,11 @@ static enum err pass_request(const struct passing *passing, Wire__Request *reque
     request->identity = passing->scope->identity;
     request->program = wire_text("quorumctl");
     request->program_uid = passing->scope->identity->uid;
+}
+
+static enum err pass_request(const struct passing *passing, Wire__Request *request)
+{
+    complete(passing, request);
     return pass(passing, TO_REPLICA(REQUEST, request, request));
 }
 
@@ -113,25 +123,88 @@ static enum err pass_change(const struct passing *passing, const Wire__Op *op)
 
 /* ---- reads ---- */
 
+#define ASKS(kind) (asked->body_case == WIRE__REQUEST__BODY_##kind)
+
+/* Sends `read`, whose address is `at`, after filling that in from the address that the caller has given. */
+static enum err pass_at(const struct passing *passing, const Wire__Address *given,
+                        Wire__Address *at, Wire__Request *read)
+{
+    if (!is_inside(passing, given)) {
+        return relay_gate_refuse(passing->asked->call, ERR_ACCESS, passing->to_caller);
+    }
+    *at = *AT_PAST(given->path.data, given->path.len, given->zxid);
+    complete(passing, read);
+    return relay_gate_enter(passing->gate, passing->scope, read, at, passing->to_replica);
+}
+
+static enum err pass_rollout(const struct passing *passing, const Wire__RolloutRead *read)
+{
+    Wire__Address at;
+
+    return pass_at(passing, read->at, &at,
+                   REQUEST(ROLLOUT, rollout,
+                           WIRE(RolloutRead, rollout_read, .at = &at, .after = read->after,
+                                .all_reports = read->all_reports, .begin_zxid = read->begin_zxid,
+                                .except_path = read->except_path, .except_host = read->except_host,
+                                .for_deploy = read->for_deploy)));
+}
+
+static enum err pass_read_by_path(const struct passing *passing, const Wire__Request *asked)
+{
+    Wire__Address at;
+
+    if (ASKS(LOOKUP)) {
+        return pass_at(passing, asked->lookup->at, &at, REQUEST_LOOKUP(&at));
+    }
+    if (ASKS(DATA)) {
+        return pass_at(
+            passing, asked->data->at, &at,
+            REQUEST_DATA(&at, .offset = asked->data->offset, .bytes_max = FILE_BYTES_MAX));
+    }
+    if (ASKS(CHILDREN)) {
+        return pass_at(passing, asked->children->at, &at,
+                       REQUEST_CHILDREN(&at, .cookie = asked->children->cookie,
+                                        .bytes_max = READDIR_BYTES_MAX));
+    }
+    if (ASKS(XATTRS)) {
+        return pass_at(passing, asked->xattrs->at, &at, REQUEST_XATTRS(&at));
+    }
+    if (ASKS(STATFS)) {
+        return pass_at(passing, asked->statfs->at, &at, REQUEST_STATFS(&at));
+    }
+    if (ASKS(LOCKS)) {
+        return pass_at(passing, asked->locks->at, &at, REQUEST_LOCKS(&at));
+    }
+    if (ASKS(HISTORY)) {
+        return pass_at(passing, asked->history->at, &at,
+                       REQUEST_HISTORY_READ(&at, .time_ns = asked->history->time_ns));
+    }
+    if (ASKS(LOG)) {
+        const Wire__LogRead *log = asked->log;
+        return pass_at(
+            passing, log->at, &at,
+            REQUEST_LOG(&at, .zxid = log->zxid, .skip = log->skip, .count_max = log->count_max));
+    }
+    if (ASKS(ROLLOUT)) {
+        return pass_rollout(passing, asked->rollout);
+    }
+    return relay_gate_refuse(asked->call, ERR_ACCESS, passing->to_caller);
+}
+
 static enum err pass_read(const struct passing *passing, const Wire__Request *asked)
 {
-    if (asked->body_case == WIRE__REQUEST__BODY_LOOKUP && is_inside(passing, asked->lookup->at)) {
-        return pass_request(passing, REQUEST_LOOKUP(PATH_OF(asked->lookup->at)));
+    if (ASKS(SYNC)) {
+        return pass_request(passing, REQUEST_SYNC());
     }
-    if (asked->body_case == WIRE__REQUEST__BODY_DATA && is_inside(passing, asked->data->at)) {
-        return pass_request(passing,
-                            REQUEST_DATA(PATH_OF(asked->data->at), .offset = asked->data->offset,
-                                         .bytes_max = FILE_BYTES_MAX));
+    if (ASKS(STATUS)) {
+        return pass_request(passing, REQUEST_STATUS());
     }
-    if (asked->body_case == WIRE__REQUEST__BODY_LOCK) {
+    if (ASKS(LOCK)) {
         const Wire__LockRead *read = asked->lock;
         return pass_request(
             passing, REQUEST_LOCK_READ(read->ino, .space = read->space, .ticket = read->ticket));
     }
-    const Wire__ToClient *refusal =
-        WIRE(ToClient, to_client, .body_case = WIRE__TO_CLIENT__BODY_ANSWER,
-             .answer = WIRE(Answer, answer, .call = asked->call, .err = ERR_ACCESS));
-    return wire_frame(&refusal->base, NULL, 0, passing->to_caller);
+    return pass_read_by_path(passing, asked);
 }
 
 /* ---- the session ---- */
@@ -156,10 +229,11 @@ static enum err pass_open(const struct passing *passing, const Wire__OpenSession
                                          .marked_zxid = open->marked_zxid, .mark = open->mark)));
 }
 
-enum err relay_filter(const struct relay_scope *scope, const Wire__ToReplica *message,
-                      struct buffer *to_replica, struct buffer *to_caller)
+enum err relay_filter(const struct relay_scope *scope, struct relay_gate *gate,
+                      const Wire__ToReplica *message, const struct relay_outputs *out)
 {
-    struct passing passing = {.scope = scope, .to_replica = to_replica, .to_caller = to_caller};
+    struct passing passing = {
+        .scope = scope, .gate = gate, .to_replica = out->to_replica, .to_caller = out->to_caller};
 
     if (message->body_case == WIRE__TO_REPLICA__BODY_HELLO) {
         return pass_hello(&passing, message->hello);
@@ -171,7 +245,8 @@ enum err relay_filter(const struct relay_scope *scope, const Wire__ToReplica *me
         return pass(&passing,
                     TO_REPLICA(PING, ping, WIRE(Ping, ping, .ping = message->ping->ping)));
     }
-    if (message->body_case != WIRE__TO_REPLICA__BODY_REQUEST) {
+    if (message->body_case != WIRE__TO_REPLICA__BODY_REQUEST ||
+        message->request->call >= RELAY_GATE_CALL_MIN) {
         return ERR_MALFORMED;
     }
     passing.asked = message->request;

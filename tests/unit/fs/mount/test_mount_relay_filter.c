@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/control/relay_filter: the messages of user 1000 in a relay of the directory /team.
+ * Tests of fs/mount/control/relay_filter, relay_gate and relay_redact: the messages of user 1000 in a relay of the directory /team.
  */
 #include "common/wire/frame.h"
 #include "fs/mount/control/relay_filter.h"
+#include "fs/mount/control/relay_redact.h"
 #include "tests/lib/messages.h"
 #include "tests/lib/test.h"
 
@@ -11,6 +12,10 @@
 
 static Wire__Identity identity;
 static struct relay_scope scope;
+static struct relay_gate gate;
+static struct buffer to_replica;
+static struct buffer to_caller;
+static const struct relay_outputs outputs = {&to_replica, &to_caller};
 static ProtobufCMessage *result;
 
 static int setup(void **state)
@@ -29,32 +34,40 @@ static int teardown(void **state)
     (void)state;
     wire_free(result);
     result = NULL;
+    relay_gate_done(&gate);
+    gate = (struct relay_gate){0};
+    buffer_done(&to_replica);
+    buffer_done(&to_caller);
     return 0;
 }
 
 FIXTURE(void, setup, teardown);
 
-/* Filters the message, and leaves the frame for the replica or for the caller in `result`. */
-static enum err filter(const Wire__ToReplica *message)
+/* Moves the only frame, which is for the replica or for the caller, to `result`. */
+static void take_frame(void)
 {
-    struct buffer to_replica = {0};
-    struct buffer to_caller = {0};
-    enum err err = relay_filter(&scope, message, &to_replica, &to_caller);
     bool has_passed = to_replica.len != 0;
-    const struct buffer *out = has_passed ? &to_replica : &to_caller;
+    struct buffer *out = has_passed ? &to_replica : &to_caller;
     struct frame frame;
 
-    (void)teardown(NULL);
-    assert_int_equal(has_passed + (to_caller.len != 0), err == ERR_OK);
+    wire_free(result);
+    assert_int_equal(frame_parse(out->data, out->len, &frame), FRAME_WHOLE);
+    assert_int_equal(frame.total_len, to_replica.len + to_caller.len);
+    assert_int_equal(
+        wire_unpack(has_passed ? &wire__to_replica__descriptor : &wire__to_client__descriptor,
+                    frame.message, frame.message_len, &result),
+        ERR_OK);
+    buffer_clear(out);
+}
+
+static enum err filter(const Wire__ToReplica *message)
+{
+    enum err err = relay_filter(&scope, &gate, message, &outputs);
+
     if (err == ERR_OK) {
-        assert_int_equal(frame_parse(out->data, out->len, &frame), FRAME_WHOLE);
-        assert_int_equal(
-            wire_unpack(has_passed ? &wire__to_replica__descriptor : &wire__to_client__descriptor,
-                        frame.message, frame.message_len, &result),
-            ERR_OK);
+        take_frame();
     }
-    buffer_done(&to_replica);
-    buffer_done(&to_caller);
+    assert_int_equal(to_replica.len + to_caller.len, 0);
     return err;
 }
 
@@ -111,10 +124,17 @@ TEST_F(nothing_outside_the_directory_is_read_or_made)
     for (size_t i = 0; i < sizeof outside / sizeof outside[0]; i++) {
         expect_refused_read(REQUEST_LOOKUP(outside[i]));
         expect_refused_read(REQUEST_DATA(outside[i]));
+        expect_refused_read(REQUEST_CHILDREN(outside[i]));
+        expect_refused_read(REQUEST_XATTRS(outside[i]));
+        expect_refused_read(REQUEST_STATFS(outside[i]));
+        expect_refused_read(REQUEST_LOCKS(outside[i]));
+        expect_refused_read(REQUEST_HISTORY_READ(outside[i]));
+        expect_refused_read(REQUEST_LOG(outside[i]));
+        expect_refused_read(
+            REQUEST(ROLLOUT, rollout, WIRE(RolloutRead, rollout_read, .at = outside[i])));
         expect_refused_change(CREATE_FILE(outside[i]), ERR_ACCESS);
     }
     expect_refused_change(CREATE_FILE(AT("/team")), ERR_ACCESS);
-    assert_int_equal(passed_request(REQUEST_DATA(AT_PAST("/team/f", 7, 3)))->data->at->zxid, 0);
 }
 
 TEST_F(only_the_node_found_last_is_locked_but_any_is_released)
@@ -139,6 +159,8 @@ TEST_F(the_powers_of_the_key_are_not_passed_on)
         TO_REPLICA(REQUEST, request, REQUEST_WRITE(AT("/team/f"))),
         TO_REPLICA(REQUEST, request, REQUEST_REMOVE(AT("/team/f"))),
         TO_REPLICA(REQUEST, request, REQUEST_ZXID(99)),
+        TO_REPLICA(REQUEST, request, REQUEST_MULTI(NULL, 0)),
+        TO_REPLICA(REQUEST, request, REQUEST_UPLOAD(1)),
         TO_REPLICA(WATCH, watch, WIRE(Watch, watch, .path = wire_text("/team"))),
     };
 
@@ -146,7 +168,132 @@ TEST_F(the_powers_of_the_key_are_not_passed_on)
         assert_int_equal(filter(refused[i]), ERR_MALFORMED);
     }
     expect_refused_read(REQUEST_SESSION_KILL(1));
-    expect_refused_read(REQUEST_STATUS());
+    expect_refused_read(REQUEST_SESSIONS(0));
+    expect_refused_read(REQUEST_MEMBERS());
+    expect_refused_read(REQUEST_SAVE(1));
+    expect_refused_read(REQUEST_MIRROR(AT("/team")));
     assert_false(passed(TO_REPLICA(OPEN, open, WIRE(OpenSession, open_session, .promises = true)))
                      ->open->promises);
+}
+
+/* ---- the gate ---- */
+
+static void expect_text(ProtobufCBinaryData bytes, const char *text)
+{
+    assert_int_equal(bytes.len, strlen(text));
+    assert_memory_equal(bytes.data, text, bytes.len);
+}
+
+/* Answers the question in `result`. Returns the next request for the replica, or NULL if the caller is refused. */
+static const Wire__Request *reply(enum err err, const char *history)
+{
+    Wire__Answer *answer = WIRE(
+        Answer, answer, .call = ((const Wire__ToReplica *)result)->request->call,
+        .err = (int32_t)err,
+        .history =
+            history != NULL ? WIRE(History, history, .path = wire_text(history), .ino = 40) : NULL);
+
+    assert_int_equal(relay_gate_take(&gate, &scope, answer, &outputs), ERR_OK);
+    take_frame();
+    return result->descriptor == &wire__to_replica__descriptor
+               ? ((const Wire__ToReplica *)result)->request
+               : NULL;
+}
+
+TEST_F(the_past_and_the_log_need_search_permission_on_the_history_today)
+{
+    expect_text(passed_request(REQUEST_LOOKUP(AT_PAST("/team/h/f", 9, 3)))->history->at->path,
+                "/team/h/f");
+    assert_int_equal(reply(ERR_OK, "/team/h")->lookup->at->ino, 40);
+    assert_int_equal(reply(ERR_NO_NODE, NULL)->lookup->at->zxid, 3);
+
+    (void)passed_request(REQUEST_LOG(AT("/team/f")));
+    expect_text(reply(ERR_OK, "/")->lookup->at->path, "/team/?");
+    assert_null(reply(ERR_ACCESS, NULL));
+
+    (void)passed_request(REQUEST_LOG(AT("/team/f")));
+    assert_null(reply(ERR_NO_HISTORY, NULL));
+    assert_false(relay_gate_is_busy(&gate));
+}
+
+TEST_F(data_and_attributes_pass_only_after_a_known_good_answer)
+{
+    expect_text(passed_request(REQUEST_DATA(AT("/team/f")))->lookup->at->path, "/team/f/?");
+    assert_int_equal(reply(ERR_NOT_DIR, NULL)->body_case, WIRE__REQUEST__BODY_DATA);
+    (void)passed_request(REQUEST_DATA(AT("/team/d")));
+    assert_null(reply(ERR_IO, NULL));
+    assert_int_equal(passed_request(REQUEST_XATTRS(AT("/team/f")))->data->bytes_max, 0);
+    assert_null(reply(ERR_ACCESS_NOW, NULL));
+}
+
+TEST_F(a_caller_cannot_use_the_call_numbers_of_the_gate)
+{
+    Wire__Request *request = REQUEST_SYNC();
+
+    request->call = RELAY_GATE_CALL_MIN;
+    assert_int_equal(filter(TO_REPLICA(REQUEST, request, request)), ERR_MALFORMED);
+}
+
+/* ---- answers ---- */
+
+static const Wire__Answer *redacted(Wire__Answer *answer)
+{
+    Wire__ToClient *message =
+        WIRE(ToClient, to_client, .body_case = WIRE__TO_CLIENT__BODY_ANSWER, .answer = answer);
+
+    assert_int_equal(relay_redact(&scope, message, &to_caller), ERR_OK);
+    assert_null(memmem(to_caller.data, to_caller.len, "SECRET", strlen("SECRET")));
+    take_frame();
+    return ((const Wire__ToClient *)result)->answer;
+}
+
+#define RENAMED(from, to)                                                      \
+    WIRE(LoggedChange, logged_change, .kind = WIRE__EVENT_KIND__EVENT_RENAMED, \
+         .path = wire_text(from), .to_path = wire_text(to))
+
+TEST_F(an_answer_has_no_name_outside_the_directory)
+{
+    Wire__LoggedChange *changes[] = {RENAMED("/SECRET", "/SECRET2"), RENAMED("/SECRET", "/team/in"),
+                                     RENAMED("/team/out", "/teamSECRET"),
+                                     RENAMED("/team/a", "/team/b")};
+    const Wire__Answer *shown =
+        redacted(WIRE(Answer, answer, .name = wire_text("/SECRET"),
+                      .whole_name = wire_text("SECRET"), .changes = changes, .n_changes = 4));
+
+    assert_int_equal(shown->n_changes, 3);
+    assert_int_equal(shown->changes[0]->kind, WIRE__EVENT_KIND__EVENT_CREATED);
+    assert_int_equal(shown->changes[1]->kind, WIRE__EVENT_KIND__EVENT_REMOVED);
+    assert_int_equal(shown->changes[2]->kind, WIRE__EVENT_KIND__EVENT_RENAMED);
+}
+
+TEST_F(trusted_attributes_need_their_capability)
+{
+    Wire__Xattr *xattrs[] = {WIRE(Xattr, xattr, .name = wire_text("trusted.a")),
+                             WIRE(Xattr, xattr, .name = wire_text("user.a"))};
+    Wire__Answer *answer = WIRE(Answer, answer, .xattrs = xattrs, .n_xattrs = 2);
+
+    scope.is_sys_admin = true;
+    assert_int_equal(redacted(answer)->n_xattrs, 2);
+    scope.is_sys_admin = false;
+    expect_text(redacted(answer)->xattrs[0]->name, "user.a");
+}
+
+#define REASON(kind_, text_)                                                 \
+    WIRE(HealthReason, health_reason, .kind = wire_text(kind_), .member = 2, \
+         .text = wire_text(text_))
+
+TEST_F(the_health_keeps_its_reasons_and_loses_its_addresses)
+{
+    Wire__HealthReason *reasons[] = {REASON("cloned", "at SECRET"),
+                                     REASON("disk", "a disk is full")};
+    Wire__MemberHealth *member = WIRE(MemberHealth, member_health, .address = wire_text("SECRET"));
+    Wire__Health *health =
+        WIRE(Health, health, .state = wire_text("no_changes"), .summary = wire_text("SECRET"),
+             .reasons = reasons, .n_reasons = 2, .members = &member, .n_members = 1);
+    Wire__Status *status = WIRE(Status, status, .health = health, .refusal = wire_text("no room"));
+    const Wire__Health *shown = redacted(WIRE(Answer, answer, .status = status))->status->health;
+
+    expect_text(shown->summary, "no changes: no room; member 2 is cloned; a disk is full");
+    expect_text(shown->reasons[0]->text, "member 2 is cloned");
+    expect_text(shown->reasons[1]->text, "a disk is full");
 }
