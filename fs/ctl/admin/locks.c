@@ -3,6 +3,10 @@
  * quorumctl locks: shows who holds a node's locks (flock, fcntl, `quorumctl lock`) and who waits for them. Also shows
  * the node's creator, because mkdir can serve as a lock too. For a directory of locks, it shows the same of each lock in it.
  */
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
 #include "common/base/array.h"
 #include "fs/ctl/core/ctl.h"
 #include "fs/ctl/core/node.h"
@@ -11,7 +15,8 @@
 
 /* The answers live until the command ends. */
 struct holders {
-    ProtobufCBinaryData name; /* in the directory of locks; empty for the node that was asked for */
+    ProtobufCBinaryData
+        name; /* owned; the path below the node that was asked for, so empty for that */
     Wire__Answer *node;
     Wire__Answer *locks;
 };
@@ -163,30 +168,119 @@ static enum err read_holders(struct ctl *ctl, Wire__Address *at, struct holders 
     return err == ERR_OK && out->node->attr == NULL ? ERR_MALFORMED : err;
 }
 
-/* Appends the entry if somebody holds it. A lock may end after the listing. One that the user may not read is reported,
- * and left out. */
-static enum err read_entry(struct ctl *ctl, const Wire__Entry *entry, struct entries *entries)
-{
-    struct holders holders = {.name = entry->name};
-    struct buffer path = {0};
+/* ---- the nodes below ---- */
 
-    (void)buffer_append(&path, ctl->path.data, ctl->path.len > 1 ? ctl->path.len : 0);
-    (void)buffer_append(&path, "/", 1);
-    enum err err = buffer_append(&path, entry->name.data, entry->name.len);
-    if (err == ERR_OK) {
-        err = read_holders(ctl, AT_PATH(path.data, path.len), &holders);
-    }
-    if (err == ERR_ACCESS) {
-        (void)fprintf(stderr, "quorumctl: locks: %s is left out: %s\n", ESCAPED(path),
-                      err_text(err));
-    }
-    buffer_done(&path);
-    if (err != ERR_OK) {
-        return err == ERR_NO_NODE || err == ERR_ACCESS ? ERR_OK : err;
-    }
-    bool is_held = holders.node->attr->owner != 0 || holders.locks->n_locks > 0;
-    return is_held ? ARRAY_APPEND(entries, holders) : ERR_OK;
+struct walk {
+    struct ctl *ctl;
+    struct buffer path; /* of the current node; a C string */
+    struct entries entries;
+};
+
+/* Makes a child the current node. The first dir_len bytes of the path name its directory. */
+static enum err enter(struct walk *walk, size_t dir_len, const Wire__Entry *child)
+{
+    walk->path.len = dir_len > 1 ? dir_len : 0;
+    return buffer_printf(&walk->path, "/%.*s", (int)child->name.len,
+                         (const char *)child->name.data);
 }
+
+#define AT_CURRENT(walk) AT_PATH((walk)->path.data, (walk)->path.len)
+
+/* Appends the current node if somebody holds it. */
+static enum err add_if_held(struct walk *walk)
+{
+    size_t top_len = walk->ctl->path.len > 1 ? walk->ctl->path.len : 0;
+    struct holders holders = {.node = NULL};
+    enum err err = read_holders(walk->ctl, AT_CURRENT(walk), &holders);
+
+    if (err != ERR_OK || (holders.node->attr->owner == 0 && holders.locks->n_locks == 0)) {
+        return err;
+    }
+    char *name = strdup((const char *)walk->path.data + top_len + 1);
+    if (name == NULL) {
+        return ERR_MEMORY;
+    }
+    holders.name = wire_text(name);
+    err = ARRAY_APPEND(&walk->entries, holders);
+    if (err != ERR_OK) {
+        free(name);
+    }
+    return err;
+}
+
+static enum err note_idle(void *arg, size_t item, enum err err, const Wire__Answer *answer)
+{
+    bool *is_idle = arg;
+
+    is_idle[item] =
+        err == ERR_OK && answer->n_locks == 0 && answer->attr != NULL && answer->attr->owner == 0;
+    return err == ERR_TIMEOUT ? err : ERR_OK;
+}
+
+/* Most nodes have no lock, so all children are asked at once. The others are then read one by one. */
+static enum err find_idle(struct walk *walk, size_t dir_len, const struct list *list,
+                          bool *out_is_idle)
+{
+    struct pipeline pipeline = {.ctl = walk->ctl, .take = note_idle};
+
+    pipeline.arg = out_is_idle;
+    for (size_t i = 0; i < list->count && enter(walk, dir_len, list->entries[i]) == ERR_OK; i++) {
+        pipeline_add(&pipeline, REQUEST_LOCKS(AT_CURRENT(walk)), i, /* bytes */ 0);
+    }
+    return pipeline_wait(&pipeline);
+}
+
+/* A node may end after the listing. One that the user cannot read is reported, and left out. */
+static enum err pass_over(const struct walk *walk, enum err err)
+{
+    if (err == ERR_ACCESS || err == ERR_NAME_TOO_LONG) {
+        (void)fprintf(stderr, "quorumctl: locks: %s is left out: %s\n", ESCAPED(walk->path),
+                      err_text(err));
+        return ERR_OK;
+    }
+    return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
+}
+
+/* Appends the held children of the current node, and with -r their descendants. The longest path bounds the recursion. */
+static enum err read_children(struct walk *walk)
+{
+    size_t dir_len = walk->path.len;
+    struct list list = {0};
+    enum err err = list_read(walk->ctl, AT_CURRENT(walk), &list);
+    bool *is_idle = calloc(list.count + 1, sizeof *is_idle);
+
+    if (is_idle == NULL) {
+        err = ERR_MEMORY;
+    }
+    if (err == ERR_OK) {
+        list_sort(&list);
+        err = find_idle(walk, dir_len, &list, is_idle);
+    }
+    for (size_t i = 0; i < list.count && err == ERR_OK; i++) {
+        err = enter(walk, dir_len, list.entries[i]);
+        if (err == ERR_OK && !is_idle[i]) {
+            err = add_if_held(walk);
+        }
+        if (err == ERR_OK && walk->ctl->given['r'] && list.entries[i]->attr->children != 0) {
+            err = read_children(walk);
+        }
+        err = pass_over(walk, err);
+    }
+    free(is_idle);
+    list_done(&list);
+    return err;
+}
+
+static void walk_done(struct walk *walk)
+{
+    for (size_t i = 0; i < walk->entries.count; i++) {
+        free(walk->entries.items[i].name.data);
+    }
+    ARRAY_DONE(&walk->entries);
+    buffer_done(&walk->path);
+}
+
+/* ---- the command ---- */
 
 static bool is_directory_of_locks(const Wire__Attr *attr)
 {
@@ -194,39 +288,47 @@ static bool is_directory_of_locks(const Wire__Attr *attr)
            wire_lifetime(attr) != WIRE__LIFETIME__LIFETIME_PERSISTENT;
 }
 
+static enum err show(struct walk *walk, const struct holders *self)
+{
+    const struct ctl *ctl = walk->ctl;
+    const Wire__Attr *attr = self->node->attr;
+    bool has_entries = ctl->given['r'] || is_directory_of_locks(attr);
+    enum err err = buffer_printf(&walk->path, "%s", (const char *)ctl->path.data);
+
+    if (err == ERR_OK && has_entries) {
+        err = read_children(walk);
+    }
+    if (err == ERR_ACCESS) {
+        (void)fprintf(stderr, "quorumctl: locks: the locks in %s are left out: %s\n",
+                      ESCAPED(ctl->path), err_text(err));
+        has_entries = false;
+    } else if (err != ERR_OK && err != ERR_NOT_DIR) {
+        return err;
+    }
+    if (ctl->json) {
+        print_json(self, has_entries ? &walk->entries : NULL);
+        return ERR_OK;
+    }
+    print_text(self, has_entries ? &walk->entries : NULL);
+    if (err == ERR_OK && !has_entries && attr->children != 0 && isatty(STDOUT_FILENO) == 1) {
+        (void)puts("The option -r also shows the locks below this directory.");
+    }
+    return ERR_OK;
+}
+
 static enum ctl_exit run(struct ctl *ctl)
 {
     struct holders self = {.node = NULL};
-    struct entries entries = {0};
-    struct list list = {0};
+    struct walk walk = {.ctl = ctl};
 
     if (!ctl_open(ctl, ctl->argv[0], /* session */ false)) {
         return ctl_failed(ctl);
     }
     enum err err = read_holders(ctl, AT_TARGET(ctl), &self);
-    bool has_entries = err == ERR_OK && is_directory_of_locks(self.node->attr);
-    if (has_entries) {
-        err = list_read(ctl, AT_TARGET(ctl), &list);
+    if (err == ERR_OK) {
+        err = show(&walk, &self);
     }
-    if (has_entries && err == ERR_ACCESS) {
-        (void)fprintf(stderr, "quorumctl: locks: the locks in %s are left out: %s\n",
-                      ESCAPED(ctl->path), err_text(err));
-        has_entries = false;
-        err = ERR_OK;
-    }
-    if (has_entries && err == ERR_OK) {
-        list_sort(&list);
-    }
-    for (size_t i = 0; i < list.count && err == ERR_OK; i++) {
-        err = read_entry(ctl, list.entries[i], &entries);
-    }
-    if (err == ERR_OK && ctl->json) {
-        print_json(&self, has_entries ? &entries : NULL);
-    } else if (err == ERR_OK) {
-        print_text(&self, has_entries ? &entries : NULL);
-    }
-    ARRAY_DONE(&entries);
-    list_done(&list);
+    walk_done(&walk);
     return ctl_end(ctl, ctl->argv[0], err);
 }
 
@@ -240,7 +342,10 @@ const struct command command_locks = {
             "HOST is its address. The line 'made' names the process that created the node.\n"
             "That process is the holder if the node itself serves as a lock, as with mkdir.\n"
             "With the lifetimes job and lock, its PID is the job's process group.\n"
-            "For a directory with a lifetime, a table shows the same of each lock in it.\n",
+            "For a directory with a lifetime, a table shows the same of each lock in it.\n"
+            "\n"
+            "  -r, --recursive        show the locks and ephemeral nodes at any depth\n",
+    .options = {{'r', "recursive", false}},
     .arguments_min = 1,
     .arguments_max = 1,
     .follows_link = true,
