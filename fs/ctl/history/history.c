@@ -255,7 +255,7 @@ static void print_result(struct ctl *ctl, const Wire__History *before)
         (void)printf("Dropped the earlier versions of %s from %s until %s.\n", ESCAPED(ctl->path),
                      when_format(loss.before->since_ns).text,
                      loss.is_all ? "now" : when_format(loss.until_ns).text);
-    } else {
+    } else if (before != NULL && !before->none) {
         (void)printf("Nothing was dropped.\n");
     }
 }
