@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/host/parse.h"
 #include "common/node/path.h"
 
 /* Unescapes in place: mountinfo writes blanks and backslashes in octal, such as \040. */
@@ -95,6 +96,44 @@ bool mounted_find_device(unsigned minor, struct mounted *out)
     }
     (void)fclose(file);
     return is_found;
+}
+
+static bool has_key(const struct mounted *mounted, const char *key_file)
+{
+    struct source source;
+
+    parse_source(mounted->source, &source);
+    return source.key != NULL && source.key_len == strlen(key_file) &&
+           memcmp(source.key, key_file, source.key_len) == 0;
+}
+
+static bool is_first_of_device(const struct mounted *mounted)
+{
+    struct mounted first;
+    bool is_first =
+        mounted_find_device(mounted->minor, &first) && strcmp(first.path, mounted->path) == 0;
+
+    mounted_done(&first);
+    return is_first;
+}
+
+void mounted_each_with_key(const char *key_file,
+                           void (*visit)(void *arg, const struct mounted *mounted), void *arg)
+{
+    FILE *file = fopen("/proc/self/mountinfo", "re");
+    struct mounted next = {0};
+    size_t size = 0;
+
+    if (file == NULL) {
+        return;
+    }
+    while (getline(&next.line, &size, file) > 0) {
+        if (parse(&next) && next.is_ours && has_key(&next, key_file) && is_first_of_device(&next)) {
+            visit(arg, &next);
+        }
+    }
+    mounted_done(&next);
+    (void)fclose(file);
 }
 
 void mounted_done(struct mounted *mounted)

@@ -67,6 +67,21 @@ replace()
     rmdir "$T/a/locks/new" "$T/b/locks/old"
 }
 
+@test "quorumctl without the key never takes the present of an old mount for the past" {
+    local zxid
+    start_ensemble 1
+    wait_for 20 has_newest_level 1
+    ctl 1 history --create /team
+    ctl 1 create /team/file before
+    zxid=$(ctl 1 sync)
+    ctl 1 set /team/file after
+    ctl 1 key add host --output "$T/host.key"
+    OPTIONS="-o key=$T/host.key" old mount_tree a
+    rm "$T/host.key"
+    run quorumctl get --at "$zxid" "$T/a/team/file"
+    [[ $status:$output == 0:before || $status:$output == 1:*"too old"*sudo* ]]
+}
+
 @test "replicas change to the new programs one by one, and one back, while clients lose no write" {
     local i before counter
     write_configs 3

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/text.h"
-#include "fs/ctl/core/ctl.h"
+#include "fs/ctl/core/keyless.h"
 
 #define ROW "%-6s %-8s %-5s %9s %8s %7s  %-*s  %s\n"
 
@@ -212,14 +212,9 @@ static enum ctl_exit fail_with_health(const struct ctl *ctl, enum err err,
                          ctl->json ? add_health(json_object(), health) : NULL);
 }
 
-static enum ctl_exit run(struct ctl *ctl)
+static enum ctl_exit show(struct ctl *ctl)
 {
-    const struct client_options options = {.health = keep_health, .arg = &ctl->last_health};
     Wire__Answer *answer = NULL;
-
-    if (!ctl_connect_as(ctl, &options)) {
-        return CTL_FAILED;
-    }
     enum err err = ctl_fetch(ctl, REQUEST_STATUS(), &answer);
     if (err != ERR_OK) {
         return ctl->last_health != NULL
@@ -240,6 +235,17 @@ static enum ctl_exit run(struct ctl *ctl)
     return status->refusal.len == 0 && status->leader != 0 ? CTL_OK : CTL_FAILED;
 }
 
+static enum ctl_exit run(struct ctl *ctl)
+{
+    const struct client_options options = {.health = keep_health, .arg = &ctl->last_health};
+
+    if (!ctl_connect_as(ctl, &options)) {
+        return CTL_FAILED;
+    }
+    enum ctl_exit code = show(ctl);
+    return keyless_report_mount(ctl) ? code : CTL_FAILED;
+}
+
 const struct command command_status = {
     .name = "status",
     .arguments = "",
@@ -248,6 +254,7 @@ const struct command command_status = {
             "'works' (healthy), 'at risk' (degraded) or 'no changes' (writes fail). Also show\n"
             "that replica's role, leader, log positions and disk usage, and each member's\n"
             "version, disk, clock and lag. The exit status is 1 if writes fail. Otherwise it\n"
-            "is 0, even if the ensemble is at risk.\n",
+            "is 0, even if the ensemble is at risk. For a user who may not read this host's\n"
+            "key, it also fails if the host's mount does not work, and says why.\n",
     .run = run,
 };

@@ -73,7 +73,8 @@ enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err)
     bool is_unserved =
         status.server[0] == '\0' || (status.state != CLIENT_READY && status.leader != 0);
     if (is_unserved && (err == ERR_TIMEOUT || err == ERR_NO_LEADER) &&
-        buffer_printf(&reasons, "no replica answers%s: ",
+        buffer_printf(&reasons, "%s%s: ",
+                      status.is_key_refused ? "the key was refused" : "no replica answers",
                       err == ERR_NO_LEADER ? " and nothing was changed" : "") == ERR_OK) {
         client_explain(ctl->client, &reasons);
         text = (const char *)reasons.data;
@@ -83,6 +84,8 @@ enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err)
         text = "the mount's key or connection is not an administrator's; use a key with --admin, "
                "or run this as root on the host of a replica, without --mount and with a path in "
                "the tree";
+    } else if (err == ERR_ACCESS && ctl->is_keyless) {
+        text = "permission denied: without sudo you see only what the mount shows you";
     } else if (err == ERR_BAD_NAME && path != NULL && path[0] != '/') {
         text = "invalid path: it must begin with / or be inside a mount";
     }

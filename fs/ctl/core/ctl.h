@@ -104,8 +104,9 @@ struct ctl {
         has_checked_mistake; /* ctl_path has looked for a path that was meant as a file of --mount */
     bool is_ensemble_chosen;   /* --server or --mount has chosen the ensemble */
     struct buffer relay_found; /* the relay file of the mount that the user named; may be empty */
-    const char *relay;         /* see client_options.relay; set by ctl_allow_relay */
-    bool is_service;           /* failover.h */
+    const char *relay; /* see client_options.relay; set by ctl_allow_relay or keyless_choose */
+    bool is_keyless;   /* keyless_choose has chosen the relay */
+    bool is_service;   /* failover.h */
     struct roster_file roster_file;
     uv_loop_t loop;
     bool loop_open;
