@@ -5,6 +5,7 @@
 #include "common/host/key_file.h"
 
 #include <stdbool.h>
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
@@ -136,4 +137,15 @@ enum err key_file_write(const char *name, const uint8_t secret[KEY_SECRET_BYTES]
 
     (void)EVP_EncodeBlock((uint8_t *)text, secret, (int)KEY_SECRET_BYTES);
     return buffer_printf(out, "# quorumfs key %s\nname = %s\nsecret = %s\n", name, name, text);
+}
+
+struct key_fingerprint key_file_fingerprint(const uint8_t secret[KEY_SECRET_BYTES])
+{
+    struct key_fingerprint out = {""};
+    uint8_t hash[EVP_MAX_MD_SIZE];
+
+    if (EVP_Digest(secret, KEY_SECRET_BYTES, hash, NULL, EVP_sha256(), NULL) == 1) {
+        (void)snprintf(out.text, sizeof out.text, "%016llx", (unsigned long long)get_be64(hash));
+    }
+    return out;
 }

@@ -71,9 +71,23 @@ setup_file()
     guide 1 agents 'The steps'
     guide 4 agents 'The steps' 3
     leave
-    guide 1 mounts "A host's key"
+    guide 1 mounts "A host's key" 1 s/app1/web1/g
     at 4 systemctl restart quorumfs-watch@nginx
     all_works guided
+}
+
+@test "on a host with a replica and on one without, a user sees the status, locks and writers, and gets a file back" {
+    user() { at "$i" setpriv --reuid 1500 --regid 1500 --clear-groups "$@"; }
+    at 1 sh -c 'quorumctl history --create /team && sync -d /mnt/q && chmod 777 /mnt/q/team'
+    for i in 1 4; do
+        wait_for 60 user quorumctl status
+        user sh -c "sync -d /mnt/q && echo good | tee /mnt/q/team/$i"
+        zxid=$(user quorumctl sync)
+        user rm "/mnt/q/team/$i"
+        prints '* 1500 rm *' user quorumctl log "/mnt/q/team/$i"
+        user cp "/mnt/q/team/.quorumfs/at/$zxid/$i" /mnt/q/team
+        prints "*team/$i *holds*" user setsid -w flock "/mnt/q/team/$i" quorumctl locks -r /mnt/q
+    done
 }
 
 @test "with any one replica down, each mount writes, a lock stays held, and a deploy reaches nginx" {

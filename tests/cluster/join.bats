@@ -81,6 +81,48 @@ start()
     on_host 2 touch /srv/q/file
 }
 
+@test "join with a new key fails until the mount uses it, names the units, and prints the limits of the key" {
+    start
+    q 1 create --dir /config
+    q 1 key add narrow --read-only --path /config --output "$T/narrow"
+    prints '*is for /config only, read-only.*Only the directory /config is mounted at /srv/q, read-only.' \
+        q 2 join --key "$T/narrow" host1 /srv/q
+    on_host 2 sh -c "rm $ETC/host.key; mkdir $ETC/watches; touch $ETC/watches/nginx.conf"
+    fails 1 '*still uses the previous key*quorumfs@q*quorumfs-watch@nginx*' join_web host1 /srv/q
+    fails 1 '*still uses the previous key*' join_web host1 /srv/q
+    fails 1 '*still uses the previous key*' join_web host1
+    on_host 2 umount /srv/q
+    prints '*for the whole tree*The tree is mounted at /srv/q.' join_web host1 /srv/q
+    on_host 2 rm $ETC/host.key
+    q 1 key replace web | fails 1 '*still uses the previous key*' q 2 join --key - host1 /srv/q
+    q 1 key retire web
+    wait_for 30 q 2 join host1 /srv/q
+}
+
+@test "a user's plain commands find the mount, and status says why it does not work, also beside a replica" {
+    user() { on_host "$1" "${NOBODY[@]}" /srv/quorumctl "${@:2}"; }
+    start
+    q 1 join --name one host1 /srv/q
+    join_web host1 /srv/q
+    q 1 create /file text
+    for i in 1 2; do
+        on_host "$i" cp "$QUORUMFS_BIN/quorumctl" /srv
+        prints '*works*' user "$i" status
+        user "$i" sync
+        prints text user "$i" get /file
+    done
+    fails 1 '*use sudo*in a mount: rm*' user 2 rm /file
+    q 1 key rm one
+    q 1 key rm web
+    for i in 1 2; do
+        wait_for 30 on_host "$i" grep -x 'state key refused' /srv/q/.quorumfs/status
+        fails 1 '*the mount /srv/q does not work: key refused*' user "$i" status
+        on_host "$i" umount -l /srv/q
+    done
+    fails 0 '*no mount*is running*' user 1 status
+    fails 1 '*no mount*is running*' user 2 status
+}
+
 @test "other servers do not get the key of host.conf, and other keys get its servers" {
     start
     join_web --name blue host1

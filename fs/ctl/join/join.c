@@ -144,10 +144,14 @@ static bool take_steps(struct join *join)
 {
     bool mounts = join->mountpoint[0] != '\0';
 
-    return join_check_files(join) && join_save_key(join) &&
-           (!mounts || join_check_mountpoint(join)) && resolve_servers(join) &&
-           join_ensure_key(join) && join_try_key(join) && join_write_files(join) &&
-           (!mounts || join_mount(join));
+    bool is_done = join_check_files(join) && join_save_key(join) &&
+                   (!mounts || join_check_mountpoint(join)) && resolve_servers(join) &&
+                   join_ensure_key(join) && join_try_key(join) && join_write_files(join) &&
+                   (!mounts || join_mount(join)) && join_check_running(join);
+    if (is_done && mounts) {
+        join_print_mount(join);
+    }
+    return is_done;
 }
 
 /* The lock keeps two runs from replacing each other's files. */
@@ -191,8 +195,9 @@ const struct command command_join = {
             "\n"
             "quorumctl key add web1 | ssh web1 quorumctl join --key - host1,host2,host3\n"
             "\n"
-            "It succeeds only if the key works and the tree is mounted. It never overwrites\n"
-            "a file, so it is safe to run again. Empty input stands for the saved key.\n"
+            "It succeeds only if the key works, the tree is mounted, and no mount has an\n"
+            "earlier key. It overwrites no file and restarts nothing, so it is safe to run\n"
+            "again. Empty input stands for the saved key.\n"
             "\n"
             "      --name NAME        the name of this host's agents (default: the host name)\n",
     .options = {{OPTION_NAME, "name", true}},

@@ -4,11 +4,18 @@
  */
 #pragma once
 
+#include "common/host/key_file.h"
 #include "fs/client/servers.h"
 #include "fs/ctl/core/ctl.h"
 
 #define JOIN_DIR "/etc/quorumfs"
 #define JOIN_KEY JOIN_DIR "/host.key"
+
+struct key_limits {
+    char root[PATH_BYTES_MAX + 1];
+    bool read_only;
+    bool no_root;
+};
 
 struct join {
     struct ctl *ctl;
@@ -18,7 +25,10 @@ struct join {
     char servers[PATH_MAX];    /* the list for the files */
     char mountpoint[PATH_MAX]; /* without links; empty: no mount is wanted */
     char mount_file[PATH_MAX];
-    bool is_key_new; /* this run has saved the key of --key */
+    bool is_key_new; /* this run has saved or made the key */
+    /* join_try_key sets these. */
+    struct key_limits limits;
+    struct key_fingerprint fingerprint;
 };
 
 /* ---- join_files.c ---- */
@@ -38,10 +48,10 @@ bool join_write_files(const struct join *join);
 bool join_save_key(struct join *join);
 
 /* Makes the key if this host has a replica, but no key. */
-bool join_ensure_key(const struct join *join);
+bool join_ensure_key(struct join *join);
 
-/* Asks each server whether it accepts the key. */
-bool join_try_key(const struct join *join);
+/* Asks each server whether it accepts the key, and prints the limits of the key. */
+bool join_try_key(struct join *join);
 
 /* ---- join_mount.c ---- */
 
@@ -50,3 +60,11 @@ bool join_check_mountpoint(const struct join *join);
 
 /* Starts the mount unless it runs, and waits until it answers. */
 bool join_mount(const struct join *join);
+
+/* Says what the running mount shows. */
+void join_print_mount(const struct join *join);
+
+/* ---- join_running.c ---- */
+
+/* Fails if a mount of this host runs with an earlier content of the key file, and names what to restart. */
+bool join_check_running(const struct join *join);

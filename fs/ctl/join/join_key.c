@@ -120,7 +120,7 @@ bool join_save_key(struct join *join)
 }
 
 /* An existing host.key is never added to the ensemble, because an admin may have removed it there. */
-bool join_ensure_key(const struct join *join)
+bool join_ensure_key(struct join *join)
 {
     struct utsname system = {0};
 
@@ -143,6 +143,7 @@ bool join_ensure_key(const struct join *join)
     if (rename(PENDING_KEY, JOIN_KEY) != 0 || disk_sync(JOIN_DIR) != 0) {
         return join_fail(JOIN_KEY ": %s", strerror(errno));
     }
+    join->is_key_new = true;
     (void)printf("Wrote " JOIN_KEY ".\n");
     return true;
 }
@@ -157,8 +158,28 @@ enum reply {
     REPLIES,
 };
 
+static void note_key(struct join *join, const struct client *client)
+{
+    struct client_status status;
+
+    client_status(client, &status);
+    join->limits = (struct key_limits){.read_only = status.read_only, .no_root = status.no_root};
+    (void)snprintf(join->limits.root, sizeof join->limits.root, "%s", status.root);
+    join->fingerprint = key_file_fingerprint(status.key->secret);
+}
+
+static void print_limits(const struct key_limits *limits)
+{
+    bool is_whole = strcmp(limits->root, "/") == 0;
+
+    (void)printf("The ensemble accepts the key. It is for %s%s, %s%s.\n",
+                 is_whole ? "the whole tree" : ctl_quote(limits->root), is_whole ? "" : " only",
+                 limits->read_only ? "read-only" : "to read and write",
+                 limits->no_root ? ", and root counts as nobody (--no-root)" : "");
+}
+
 /* Unless the key is accepted, prints `prefix` and the reason of each server. */
-static enum reply ask(const struct join *join, const char *servers, uint32_t timeout_ms,
+static enum reply ask(struct join *join, const char *servers, uint32_t timeout_ms,
                       const char *prefix)
 {
     struct ctl probe = {.command = join->ctl->command,
@@ -177,6 +198,8 @@ static enum reply ask(const struct join *join, const char *servers, uint32_t tim
         (void)join_fail("%s: %s", prefix, reasons.len != 0 ? (const char *)reasons.data : servers);
         buffer_done(&reasons);
         reply = status.is_key_refused ? REPLY_REFUSED : REPLY_NONE;
+    } else {
+        note_key(join, probe.client);
     }
     ctl_close(&probe);
     return reply;
@@ -184,7 +207,7 @@ static enum reply ask(const struct join *join, const char *servers, uint32_t tim
 
 static bool fail_as_refused(const struct join *join)
 {
-    if (join->is_key_new && unlink(JOIN_KEY) == 0) {
+    if (join->is_key_new && join->ctl->key_given && unlink(JOIN_KEY) == 0) {
         return join_fail("the ensemble refuses the key, so " JOIN_KEY
                          " was removed again. Check the servers, and make a key on one of them");
     }
@@ -192,7 +215,7 @@ static bool fail_as_refused(const struct join *join)
                      ". Check their names, or remove that file and join with a new key");
 }
 
-bool join_try_key(const struct join *join)
+bool join_try_key(struct join *join)
 {
     size_t counts[REPLIES] = {0};
     enum reply reply = ask(join, join->servers, MAX(join->ctl->timeout_ms, ENSEMBLE_MS_MIN),
@@ -211,6 +234,6 @@ bool join_try_key(const struct join *join)
         return join_fail("these servers refuse the key, so this host's replica is not of their "
                          "ensemble; check their names");
     }
-    (void)printf("The ensemble accepts the key.\n");
+    print_limits(&join->limits);
     return true;
 }

@@ -137,9 +137,18 @@ bool join_mount(const struct join *join)
         return join_fail("%s: %s", join->mountpoint, strerror(errno));
     }
     bool is_started = program_has_systemd() ? start_unit(join) : start_program(join);
-    if (!is_started || !await_mount(join)) {
-        return false;
+    return is_started && await_mount(join);
+}
+
+void join_print_mount(const struct join *join)
+{
+    const char *root = join->limits.root;
+
+    if (strcmp(root, "/") == 0) {
+        (void)printf("The tree");
+    } else {
+        (void)printf("Only the directory %s", ctl_quote(root));
     }
-    (void)printf("The tree is mounted at %s.\n", join->mountpoint);
-    return true;
+    (void)printf(" is mounted at %s%s.\n", join->mountpoint,
+                 join->limits.read_only ? ", read-only" : "");
 }

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/clock.h"
+#include "common/host/key_file.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/locks/claim.h"
 #include "fs/mount/locks/lease.h"
@@ -113,6 +114,8 @@ void status_text(struct task *task)
     const char *reason = mount->name_cache->off_reason;
     (void)buffer_printf(&text, "name_cache_off %s\n", reason != NULL ? reason : "-");
     (void)buffer_printf(&text, "options %s\n", mount->options->shown);
+    (void)buffer_printf(&text, "key_fingerprint %s\n",
+                        status.key != NULL ? key_file_fingerprint(status.key->secret).text : "-");
     enum err err = text.err;
     if (err == ERR_OK && mount->mirror != NULL) {
         err = put_mirror(&mount->mirror_status, &text);
