@@ -78,7 +78,7 @@ replace()
     ctl 1 key add host --output "$T/host.key"
     OPTIONS="-o key=$T/host.key" old mount_tree a
     rm "$T/host.key"
-    run quorumctl get --at "$zxid" "$T/a/team/file"
+    run "$QUORUMFS_BIN/quorumctl" get --at "$zxid" "$T/a/team/file"
     [[ $status:$output == 0:before || $status:$output == 1:*"too old"*sudo* ]]
 }
 

@@ -18,6 +18,8 @@
 
 /* ---- commands ---- */
 
+#define WITH_MOUNT_PATH "this command with a path there" /* see ctl_allow_relay */
+
 /* A command without a row needs the key. So does `watch`, because replicas filter changes by the connection, and not by
  * the caller. */
 static const struct way {
@@ -39,11 +41,14 @@ static const struct way {
     {"status", true, "cat .quorumfs/status"},
     {"sync", true, "sync -d"},
     {"create", false, "mkdir or touch"},
+    {"elect", false, WITH_MOUNT_PATH},
+    {"lock", false, WITH_MOUNT_PATH},
     {"members", false, "cat .quorumfs/members to list them"},
     {"mv", false, "mv"},
     {"put", false, "cp or rsync"},
     {"restore", false, "cp from DIRECTORY/.quorumfs/at/WHEN"},
     {"rm", false, "rm"},
+    {"run", false, WITH_MOUNT_PATH},
     {"set", false, "echo DATA > FILE"},
     {"watch", false, "inotifywait"},
 };

@@ -12,6 +12,7 @@
 #include "common/host/mounted.h"
 #include "common/host/parse.h"
 #include "fs/ctl/admin/program.h"
+#include "fs/ctl/core/mount_probe.h"
 #include "fs/ctl/install/files.h"
 #include "fs/ctl/join/join.h"
 
@@ -143,12 +144,15 @@ bool join_mount(const struct join *join)
 void join_print_mount(const struct join *join)
 {
     const char *root = join->limits.root;
+    struct mount_probe probe;
 
+    /* The mount can be read-only by a remount or an earlier key too. */
+    (void)mount_probe_status(join->mountpoint, join->ctl->timeout_ms, &probe);
+    bool is_read_only = join->limits.read_only || mount_probe_has(&probe, "read_only", "1");
     if (strcmp(root, "/") == 0) {
         (void)printf("The tree");
     } else {
         (void)printf("Only the directory %s", ctl_quote(root));
     }
-    (void)printf(" is mounted at %s%s.\n", join->mountpoint,
-                 join->limits.read_only ? ", read-only" : "");
+    (void)printf(" is mounted at %s%s.\n", join->mountpoint, is_read_only ? ", read-only" : "");
 }
