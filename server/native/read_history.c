@@ -114,7 +114,15 @@ static bool could_list(struct page *page, ProtobufCBinaryData path, uint64_t zxi
     const struct tree_address at = {.path = path.data, .path_len = len > 0 ? len : 1, .zxid = zxid};
     struct node_attr attr;
     bool end = false;
+    const Wire__Request *request = page->read->request;
+    const struct node_name asked = {.len = request->log->at->path.len,
+                                    .bytes = request->log->at->path.data};
 
+    /* A relay names its caller, who must learn no name that the mount would hide. */
+    if (request->identity != NULL &&
+        !tree_is_discoverable(page->read->tree, &at, &page->read->who, asked)) {
+        return false;
+    }
     return tree_children(page->read->tree, &at, &page->read->who,
                          /* past the last child */ UINT64_MAX, NULL, NULL, &attr, &end) == ERR_OK;
 }

@@ -9,6 +9,7 @@ enum err read_rollout(struct read *read)
 {
     struct tree_rollout_reader reader = {.who = read->who,
                                          .session = read->client->session,
+                                         .is_relayed = read->request->identity != NULL,
                                          .is_bound = read->client->origin.is_bound,
                                          .is_read_only = read->client->origin.read_only};
     struct tree_rollout_page *page = NULL;

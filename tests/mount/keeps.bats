@@ -1,4 +1,4 @@
-# shellcheck shell=bats
+# shellcheck shell=bats disable=SC2030,SC2031 # each test has its own HOLDERS
 # SPDX-License-Identifier: Apache-2.0
 #
 # A working mount outlives reloads and crashes on a bad day: without replicas, with a bad key or program, and with the

@@ -8,7 +8,7 @@ load ../lib/mounts
 
 own_replicas
 
-: "${SEEDS:=1}"
+: "${SEEDS:=3}"
 
 # start [REPLICAS]: mounts the tree at $A with a key. Its directory /team has a history.
 start()
@@ -87,6 +87,20 @@ now() { sync "$A" && ctl 1 sync; }
     fails_with '(ACCESS)' user get --at "$zxid" "$A/team/f"
     fails_with '(ACCESS)' user log "$A/team"
     fails_with '(ACCESS)' user get "$A/team"
+}
+
+@test "a directory that allows only search keeps the names of its subdirectories out of log and rollout status" {
+    start
+    mkdir -m 711 "$A/team/homes"
+    install -D /dev/null "$A/team/homes/SECRET/file"
+    mv "$A/team/homes/SECRET/file" "$A/team/moved"
+    in_background "$T/quorumctl" watch -r --exec true "$A/team/homes/SECRET"
+    user rollout wait -w 60 "$A/team/homes/SECRET"
+    user log "$A/team/homes/SECRET" | grep file
+    run -0 user log --all "$A/team"
+    [[ $output == *moved* && $output != *SECRET* ]]
+    run -4 user rollout status "$A/team"
+    [[ $output != *SECRET* ]]
 }
 
 @test "a read-only mount of one directory shows large files and listings, but no name outside" {

@@ -5,9 +5,11 @@
     keyless.py ROOT ZXID        the probe: compares the paths that standard input lists, and prints its counts
 """
 import collections
+import ctypes
 import json
 import os
 import random
+import struct
 import subprocess
 import sys
 
@@ -73,7 +75,15 @@ def compare_walks(root, zxid):
     assert {name for name in logged if 'late' in name} == {name for name in now if 'late' in name}, (logged, now)
 
 
+def drop_capabilities():
+    """The kernel lets root of a user namespace override the modes of its own files, and the relay does not (docs/reference/access.md,
+    "Callers of a mount"). quorumctl gets the capabilities again at its start."""
+    version_3 = 0x20080522
+    assert ctypes.CDLL(None).capset(struct.pack('Ii', version_3, 0), bytes(24)) == 0
+
+
 def probe(root, zxid):
+    drop_capabilities()
     for name in json.load(sys.stdin):
         path = f'{root}/{name}'
         compare_node(path, path, ())

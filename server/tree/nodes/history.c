@@ -229,3 +229,28 @@ enum err tree_history_find(struct tree *tree, struct node_name path,
     *out = history != NULL ? history->state : (struct tree_history){.ino = UINT64_MAX};
     return err;
 }
+
+bool tree_is_discoverable(struct tree *tree, const struct tree_address *at,
+                          const struct tree_identity *who, struct node_name known)
+{
+    struct place *place = &tree->scratch.at;
+    struct node_name name;
+    size_t offset = 0;
+    enum err err = ERR_OK;
+
+    if (at->zxid != 0) {
+        err = past_enter(tree, at, who, place, &offset);
+    } else {
+        place_load(tree, ROOT_INO, place);
+    }
+    while (err == ERR_OK && place->has_node &&
+           path_next_name(name_of(at->path, at->path_len), &offset, &name)) {
+        if (!path_is_within(known.bytes, known.len, at->path, offset)) {
+            err = access_check(tree, &place->node->attr, who, ACCESS_READ);
+        }
+        if (err == ERR_OK) {
+            err = place_step(tree, who, place, name);
+        }
+    }
+    return err == ERR_OK || err == ERR_NOT_DIR;
+}

@@ -91,3 +91,8 @@ uint64_t tree_history_newest(struct tree *tree, const struct tree_history *histo
 /* Finds a history that needs an ExpireOp when the ensemble's age is `age_ms`. Returns false if there is none. The
  * search begins at `ino` and wraps around. The leader calls this function. */
 bool tree_history_due(struct tree *tree, uint64_t ino, uint64_t age_ms, uint64_t *out_ino);
+
+/* True if a caller who knows only the path `known` can find the path of `at` by listing directories. A directory that allows
+ * search but no reading keeps its names secret. `at` may be in the past. */
+bool tree_is_discoverable(struct tree *tree, const struct tree_address *at,
+                          const struct tree_identity *who, struct node_name known);

@@ -111,6 +111,12 @@ static struct node_name absolute(struct page *page, const struct watched_path *a
 
 static bool may_read(const struct page *page, struct node_name path)
 {
+    const struct tree_address at = {.path = path.bytes, .path_len = path.len};
+
+    if (page->reader->is_relayed &&
+        !tree_is_discoverable(page->tree, &at, &page->reader->who, page->path)) {
+        return false;
+    }
     return !page->reader->reads_nothing &&
            watched_path_check(page->tree, path, &page->reader->who, ACCESS_READ) == ERR_OK;
 }

@@ -22,6 +22,7 @@ struct tree_rollout_reader {
      * sent with a different key. */
     bool is_bound;
     bool is_read_only; /* the reader's key is read-only */
+    bool is_relayed;   /* the reader must learn no path that listings in a mount would hide */
     /* If set, the hosts of a path are counted even if the reader lacks read permission on the path. Such a rollout is
      * returned with an empty path and no reports. */
     bool counts_all;
