@@ -261,6 +261,7 @@ static enum err take_gate_answer(struct relay *relay, const Wire__Answer *answer
 
 static enum err take_message(struct relay *relay, Wire__ToClient *message)
 {
+    note_answer(relay, message);
     const Wire__Answer *answer =
         message->body_case == WIRE__TO_CLIENT__BODY_ANSWER ? message->answer : NULL;
     if (answer != NULL && answer->call >= RELAY_GATE_CALL_MIN) {
@@ -270,7 +271,6 @@ static enum err take_message(struct relay *relay, Wire__ToClient *message)
     if (answer != NULL && answer->attr != NULL && !answer->past) {
         relay->lockable_ino = answer->attr->ino;
     }
-    note_answer(relay, message);
     const struct relay_scope scope = scope_of(relay);
     return relay_redact(&scope, message, &relay->output);
 }
