@@ -107,6 +107,10 @@ note_locks()
     note_when '.locks != []' locks /locks/job
     note locks:directory /locks
     note_when true elect /leader
+    q create /job
+    STATUS=1 note once:never --check 1h /job
+    q once /job -- true
+    note once --check 1h /job
 }
 
 # Each kind of host has its own name, because a null that is right for one would hide a wrong null of another.

@@ -45,6 +45,7 @@ static const struct way {
     {"lock", false, WITH_MOUNT_PATH},
     {"members", false, "cat .quorumfs/members to list them"},
     {"mv", false, "mv"},
+    {"once", false, WITH_MOUNT_PATH},
     {"put", false, "cp or rsync"},
     {"restore", false, "cp from DIRECTORY/.quorumfs/at/WHEN"},
     {"rm", false, "rm"},
