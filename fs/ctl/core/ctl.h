@@ -89,6 +89,7 @@ struct ctl {
      * ERR_CANCELED, unless the request has already succeeded or failed. */
     bool interrupted;
     int last_signal;             /* the signal that has last set `interrupted` */
+    uint64_t next_signal_ms;     /* a signal before this time only repeats that one */
     struct buffer servers_found; /* servers of the mount that the user named */
     struct buffer key_found;     /* key file of that mount */
     struct buffer mountpoint; /* local paths below this mountpoint map to the tree; may be empty */
