@@ -396,6 +396,7 @@ still encrypted|a=ENC[AES256_GCM,data:sesame]
 backslash|escaped a = sesame\x00
 CASES
     is_untouched "$before"
+    fails 1 '*not UTF-8*' send_secrets '{"a": "s\xe9same"}' --no-hosts
     send_secrets 'a = "`sesame`"' --no-hosts
     send_secrets 'a = `sesame`\nb = `2\nc = `ab`cd\nd = `ab`#cd\ne = `ab`cd # `comment`' --no-hosts
     version conf 1 .qsecrets 'a = `other`'

@@ -38,6 +38,9 @@ static const char *explain(const json_error_t *error)
     if (code == json_error_null_character || code == json_error_null_byte_in_key) {
         return "a secret cannot have a NUL; encode it, for example in base64";
     }
+    if (code == json_error_invalid_utf8) {
+        return "this is not UTF-8; save the file in that encoding";
+    }
     return "this is not valid JSON; has the command failed that should write it?";
 }
 
