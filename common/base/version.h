@@ -91,4 +91,5 @@ void version_print(const char *program);
 /* An agent reports which step has failed, a directory that stays closed, and that it reads escaped values. */
 #define FEATURE_AGENT_STEPS 20u
 #define FEATURE_MORE_RANKS  20u /* a pin can name each healthy host of a large fleet */
-#define FEATURE_LEVEL_MAX   FEATURE_AGENT_STEPS
+#define FEATURE_BATCHES     21u /* a pin can hold each healthy host at the version that it runs */
+#define FEATURE_LEVEL_MAX   FEATURE_BATCHES

@@ -189,10 +189,12 @@ static const struct row rows[] = {
     {&wire__rollout_op__descriptor, 7, 7, FEATURE_STAGES, NEEDED},
     {&wire__rollout_op__descriptor, 8, 9, FEATURE_LIVE_STAGES, NEEDED},
     {&wire__rollout_op__descriptor, 10, 10, FEATURE_KNOWN_HOSTS, NEEDED},
+    {&wire__rollout_op__descriptor, 11, 12, FEATURE_BATCHES, NEEDED},
     {&wire__stage__descriptor, 1, 7, FEATURE_STAGES, NEEDED},
     {&wire__stage__descriptor, 8, 8, FEATURE_LIVE_STAGES, NEEDED},
     {&wire__stage__descriptor, 9, 9, FEATURE_ROLLBACKS, HINT},
     {&wire__stage__descriptor, 10, 10, FEATURE_MORE_RANKS, NEEDED},
+    {&wire__stage__descriptor, 11, 12, FEATURE_BATCHES, NEEDED},
 
     /* sessions and the ensemble */
     {&wire__session_open_op__descriptor, 1, 3, FEATURE_BASE, NEEDED},

@@ -193,7 +193,10 @@ static void put_rollout(struct buffer *text, const Wire__RolloutOp *rollout)
     if (rollout->stage != NULL) {
         put_number(text, "stage", rollout->stage->number);
         put_number(text, "rollback_to", rollout->stage->rollback_zxid);
+        put_number(text, "batch", rollout->stage->batch);
+        put_number(text, "batch_number", rollout->stage->batch_number);
     }
+    put_bytes(text, "stopped", rollout->stop_cause);
 }
 
 void audit_op_put(struct replica *replica, const Wire__Op *op, struct buffer *text)

@@ -183,6 +183,10 @@ static bool page_add(void *arg, const struct tree_logged *logged)
         change->note =
             wire_bytes(copy(page, logged->note.bytes, logged->note.len), logged->note.len);
     }
+    if (logged->stop_cause.len != 0 && change->writer.data == writer.data) {
+        const struct node_name cause = logged->stop_cause;
+        change->stop_cause = wire_bytes(copy(page, cause.bytes, cause.len), cause.len);
+    }
     if (logged->kind == CHANGE_RENAMED) {
         change->to_path = absolute(page, logged->to_path);
     }

@@ -22,6 +22,7 @@ enum err read_rollout(struct read *read)
         read->answer.n_reports = page->report_count;
         read->answer.reports = page->reports;
         read->answer.allowed_zxid = page->allowed_zxid;
+        read->answer.fallback_zxid = page->fallback_zxid;
         read->answer.next_cookie = page->next_cookie;
         read->answer.end = page->next_cookie == 0;
     }

@@ -52,7 +52,8 @@ struct tree_logged {
     uint64_t zxid;
     int64_t time_ns;
     struct node_name writer;
-    struct node_name note; /* MultiOp.note */
+    struct node_name note;       /* MultiOp.note */
+    struct node_name stop_cause; /* RolloutOp.stop_cause */
     enum change_kind kind;
     struct node_name path;
     struct node_name to_path;

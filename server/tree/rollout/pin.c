@@ -12,6 +12,7 @@
  *
  * A row has pin_fields and the patterns. For a deploy there follow a NUL, lock_fields and the deployer. A stage
  * comes before lock_fields, as STAGE_MARK, stage_fields, the extra ranks and, with STAGE_IS_ROLLBACK, be64(rollback_zxid).
+ * With STAGE_HAS_BATCH, batch_fields end the stage.
  */
 #include "server/tree/rollout/pin.h"
 
@@ -24,11 +25,13 @@
 #include "server/tree/ops/operation.h"
 #include "server/tree/rollout/watched.h"
 #include "server/tree/update/event.h"
+#include "server/tree/update/history_journal.h"
 
 #define KEY_HEAD_BYTES        10u /* 'Y' 'p' be64(directory) */
 #define PIN_ONLY              24u /* offset of the patterns, after pin_fields */
 #define LOCK_BYTES            16u
 #define STAGE_BYTES           27u   /* size of stage_fields */
+#define BATCH_BYTES           16u   /* size of batch_fields */
 #define STAGE_MARK            0xffu /* no lock_zxid begins with this byte */
 #define EXTRA_RANKS_BYTES_MAX (8 * STAGE_RANKS_MAX)
 #define LEFT_MS_MAX           HISTORY_KEEP_MS_MAX /* so that the end of a stage cannot overflow */
@@ -46,6 +49,10 @@ static const struct row_field stage_fields[] = {ROW_FIELD(pin_stage, rank, 8),
                                                 ROW_FIELD(pin_stage, flags, 1),
                                                 ROW_FIELD(pin_stage, end_ns, 8),
                                                 ROW_FIELD(pin_stage, extra_ranks.len, 2),
+                                                {0}};
+static const struct row_field batch_fields[] = {ROW_FIELD(pin_stage, batch, 4),
+                                                ROW_FIELD(pin_stage, batch_number, 4),
+                                                ROW_FIELD(pin_stage, open_zxid, 8),
                                                 {0}};
 
 /* ---- watched paths ---- */
@@ -157,6 +164,11 @@ static void split_lock(struct pin *pin)
         pin->stage.rollback_zxid = get_be64(at);
         at += 8;
     }
+    if ((pin->stage.flags & STAGE_HAS_BATCH) != 0) {
+        CHECK(end - at >= BATCH_BYTES);
+        fields_decode(batch_fields, at, BATCH_BYTES, &pin->stage);
+        at += BATCH_BYTES;
+    }
     CHECK(end - at >= LOCK_BYTES);
     fields_decode(lock_fields, at, LOCK_BYTES, pin);
     pin->only.len = (size_t)(nul - pin->only.bytes);
@@ -192,13 +204,17 @@ static size_t stage_encode(const struct pin_stage *stage, uint8_t *to)
         put_be64(to + len, stage->rollback_zxid);
         len += 8;
     }
+    if ((stage->flags & STAGE_HAS_BATCH) != 0) {
+        fields_encode(batch_fields, stage, to + len);
+        len += BATCH_BYTES;
+    }
     return len;
 }
 
 static void pin_store(struct tree *tree, const struct pin *pin)
 {
     uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX + 2 + STAGE_BYTES + EXTRA_RANKS_BYTES_MAX + 8 +
-                LOCK_BYTES + DEPLOYER_BYTES_MAX];
+                BATCH_BYTES + LOCK_BYTES + DEPLOYER_BYTES_MAX];
     size_t len = PIN_ONLY + pin->only.len;
 
     fields_encode(pin_fields, pin, row);
@@ -324,6 +340,77 @@ static void pin_close(struct pin *pin)
     pin->stage = (struct pin_stage){.count = 0};
 }
 
+/* ---- batches ---- */
+
+static bool is_open(const struct pin *pin)
+{
+    return !name_equals(pin->only, nobody) || pin->stage.rank != 0 ||
+           pin->stage.extra_ranks.len != 0;
+}
+
+/* Completes the pin that follows `old`, which may be NULL. */
+static void set_batch(const struct apply *apply, const struct pin *old, uint32_t batch,
+                      struct pin *pin)
+{
+    struct pin_stage *stage = &pin->stage;
+
+    if (batch == 0) {
+        return;
+    }
+    if (stage->count == 0) {
+        *stage = (struct pin_stage){.count = 1, .extra_ranks.bytes = nobody.bytes};
+    }
+    stage->flags |= STAGE_HAS_BATCH;
+    stage->batch = batch;
+    if (old != NULL) {
+        stage->open_zxid = is_open(old) && !is_open(pin) ? apply->zxid - 1 : old->stage.open_zxid;
+    }
+}
+
+/* The hosts of a dead deploy without batches are on their way back, so it is too late to hold them. */
+static uint32_t next_batch(struct tree *tree, const struct pin *old, const Wire__RolloutOp *op)
+{
+    uint32_t wanted = op->stage != NULL ? op->stage->batch : 0;
+
+    if (old == NULL || op->advances) {
+        return wanted;
+    }
+    if (op->deployer.len != 0 && old->stage.batch == 0 && !pin_is_held(tree, old)) {
+        return 0;
+    }
+    return wanted != 0 ? wanted : old->stage.batch;
+}
+
+uint64_t pin_limit_zxid(const struct pin *pin, const struct report *report)
+{
+    if (pin->stage.batch == 0 || report == NULL ||
+        report->health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
+        return pin->zxid;
+    }
+    uint64_t zxid = MAX(pin->zxid, report->running_zxid);
+    /* The pin has closed during this host's restart. Its agent may ask again before its result has arrived. */
+    if (report->is_busy && !report->pinned) {
+        return MAX(zxid, MIN(report->sent_zxid, pin->stage.open_zxid));
+    }
+    return zxid;
+}
+
+bool pins_are_behind(struct tree *tree, const struct report *report)
+{
+    struct pins pins = {.count = 0};
+    char host[HOST_NAME_BYTES_MAX + 1] = "";
+    bool is_behind = false;
+
+    memcpy(host, report->host.bytes, report->host.len);
+    pins_load(tree, &pins);
+    for (const struct pin *pin = pins.pin; pin < pins.pin + pins.count && !is_behind; pin++) {
+        is_behind = pin->stage.batch != 0 && pin->zxid < report->running_zxid &&
+                    overlaps(pin, &report->at) && !pin_admits(pin, host);
+    }
+    buffer_done(&pins.rows);
+    return PLANT(UNHEALTHY_HOST_SLEEPS, false, is_behind);
+}
+
 /* ---- conditions ---- */
 
 bool pin_is_held(struct tree *tree, const struct pin *pin)
@@ -439,6 +526,8 @@ bool rollout_is_valid(const void *message)
     return address_is_valid(op->at) && op->only.len <= PIN_PATTERNS_BYTES_MAX &&
            (op->only.len == 0 || memchr(op->only.data, '\0', op->only.len) == NULL) &&
            op->deployer.len <= DEPLOYER_BYTES_MAX && has_valid_stage(op) && has_valid_forgets(op) &&
+           op->stop_cause.len <= NOTE_BYTES_MAX &&
+           (op->stop_cause.len == 0 || op->lock_zxid != 0) &&
            (!op->aborts || op->deployer.len != 0) && (!op->same_session || op->lock_zxid != 0) &&
            (op->deployer.len == 0 || (op->only.len != 0 && op->lock_zxid == 0 && !op->advances));
 }
@@ -492,6 +581,7 @@ static struct pin_stage next_stage(const struct apply *apply, const struct pin *
         .rank = stage->rank,
         .number = stage->number,
         .count = stage->count,
+        .batch_number = stage->batch_number,
         .flags = (uint8_t)((stage->is_baking ? STAGE_IS_BAKING : 0) |
                            (stage->is_repair ? STAGE_IS_REPAIR : 0) |
                            (stage->rollback_zxid != 0 ? STAGE_IS_ROLLBACK : 0)),
@@ -582,7 +672,12 @@ static enum err change_pin(struct apply *apply, const struct pins *pins,
         note_abort(tree, old, op);
         pin_close(&pin);
     }
+    set_batch(apply, old, next_batch(tree, old, op), &pin);
     pin_store(tree, &pin);
+    if (op->stop_cause.len != 0 && op->stopped_zxid > op->lock_zxid) {
+        journal_add_stop_cause(tree, at->dir, at->path, op->stopped_zxid,
+                               name_from_wire(op->stop_cause));
+    }
     enum pin_change change = change_of(old, &pin, op);
     /* An operation that only says how far the deploy is concerns no host. */
     if (old == NULL || change != PIN_WIDENED || !name_equals(old->only, pin.only) ||
@@ -676,7 +771,9 @@ void pins_end_session(struct apply *apply, uint64_t session)
     pins_load(tree, &pins);
     for (struct pin *pin = pins.pin; pin < pins.pin + pins.count; pin++) {
         if (pin->lock_zxid != 0 && pin->session == session) {
+            const struct pin old = *pin;
             pin_close(pin);
+            set_batch(apply, &old, PLANT(CLOSED_PIN_HOLDS_NOBODY, 0, old.stage.batch), pin);
             pin_store(tree, pin);
             watched_note_pin(apply, &pin->at);
             pins_wake_hosts(apply, &pin->at);

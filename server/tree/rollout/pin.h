@@ -19,6 +19,7 @@ struct watched_path {
 #define STAGE_IS_BAKING   0x01u
 #define STAGE_IS_REPAIR   0x02u
 #define STAGE_IS_ROLLBACK 0x04u /* the row has rollback_zxid */
+#define STAGE_HAS_BATCH   0x08u /* the row has `batch` and the two fields after it */
 
 /* As in wire.proto. All zero if the pin has no stage. */
 struct pin_stage {
@@ -28,6 +29,9 @@ struct pin_stage {
     uint8_t flags;
     int64_t end_ns;
     uint64_t rollback_zxid;
+    uint32_t batch;
+    uint32_t batch_number;
+    uint64_t open_zxid; /* the last state before the pin has stopped admitting hosts, or 0 */
     struct node_name extra_ranks; /* be64 ranks */
 };
 
@@ -51,11 +55,15 @@ struct pins {
     struct buffer rows; /* holds the names that the pins point to */
 };
 
+struct report;
+
 void pins_load(struct tree *tree, struct pins *out);
 /* Returns the host's place in the order of stages. Stored pins depend on this function, so it never changes. */
 uint64_t pin_rank(struct node_name host);
 /* True if the pin lets this host load new changes. `host` is NUL-terminated. */
 bool pin_admits(const struct pin *pin, const char *host);
+/* Returns the newest state that a host may load which the pin does not admit. `report` is its last one, or NULL. */
+uint64_t pin_limit_zxid(const struct pin *pin, const struct report *report);
 /* True if the pin belongs to a deploy whose session lasts. */
 bool pin_is_held(struct tree *tree, const struct pin *pin);
 /* Checks the conditions `change_zxid` and `lock_zxid` of a RolloutOp, which a CheckOp has too. Fails with ERR_SUPERSEDED,
@@ -65,6 +73,8 @@ enum err pin_check(const struct apply *apply, const Wire__CheckOp *op);
 void pins_end_session(struct apply *apply, uint64_t session);
 /* Returns who has aborted the session's deploy, or an empty name. It is valid until the next read of a row. */
 struct node_name pin_aborted_by(struct tree *tree, uint64_t session);
+/* True if a pin with batches does not admit this host, and names an older state than the host runs. */
+bool pins_are_behind(struct tree *tree, const struct report *report);
 /* Makes the agents at, above and below the path read their paths again, as after the change of a pin. */
 void pins_wake_hosts(struct apply *apply, const struct watched_path *at);
 /* Removes the pins of a history that has ended. */

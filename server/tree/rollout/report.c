@@ -465,9 +465,12 @@ static bool is_due(struct tree *tree, const struct report *report, const struct 
     if (tree->feature_level >= FEATURE_HEALTH && report_is_revoked(tree, report)) {
         return true;
     }
-    return (sweep->count > tree_fleet_limit(tree, REPORTS_KEPT_MAX) ||
-            age_ms > report->age_ms + history.keep_ms) &&
-           report_is_away(tree, report);
+    if (sweep->count > tree_fleet_limit(tree, REPORTS_KEPT_MAX)) {
+        return report_is_away(tree, report);
+    }
+    /* After a reboot, only its report tells a held host which version it runs. */
+    return age_ms > report->age_ms + history.keep_ms && report_is_away(tree, report) &&
+           !pins_are_behind(tree, report);
 }
 
 static void sweep_advance(struct tree *tree, struct sweep *sweep, uint64_t age_ms,
@@ -627,6 +630,18 @@ static void take_place(struct tree *tree, struct report *report, struct sweep *s
     sweep->count++;
 }
 
+/* True if the host must return to the pinned state because of this report. An agent of 0.8.0 or older does not ask by itself. */
+static bool ends_hold(struct tree *tree, const struct report *report, struct report_batch *batch)
+{
+    if (report->health != WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
+        return false;
+    }
+    const struct report *last = batch_get(tree, report->session, batch) ? &batch->report[0] : NULL;
+    bool is_known = last != NULL && last->health == report->health &&
+                    last->running_zxid == report->running_zxid;
+    return !is_known && pins_are_behind(tree, report);
+}
+
 enum err tree_report(struct apply *apply, const void *message)
 {
     const Wire__ReportOp *op = message;
@@ -677,6 +692,9 @@ enum err tree_report(struct apply *apply, const void *message)
     }
     struct report_batch batch = {.count = 0};
     struct sweep sweep = sweep_load(tree);
+    if (ends_hold(tree, &report, &batch)) {
+        pins_wake_hosts(apply, &report.at);
+    }
     take_place(tree, &report, &sweep, &batch);
     bool may_quote = report_may_quote(&report) || tree->feature_level < FEATURE_WAIT_REASONS;
     if (has_later_format(tree) && may_quote && is_dropped(tree, &report) &&

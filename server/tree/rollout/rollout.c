@@ -270,6 +270,7 @@ static void show_pin(struct page *page, struct group *group)
     group->rollout.only_zxid = pin->zxid;
     group->rollout.only_ns = pin->time_ns;
     group->rollout.rollback_zxid = pin->stage.rollback_zxid;
+    group->rollout.batch = pin->stage.batch;
     group->rollout.only_path = is_shown ? to_wire(path) : wire_bytes(NULL, 0);
     bool shows_names = is_shown && !is_of_other_key(page, pin->key);
     group->rollout.only = shows_names ? to_wire(pin->only) : wire_text("-");
@@ -282,7 +283,7 @@ static void show_pin(struct page *page, struct group *group)
         group->stage = *WIRE(Stage, stage, .number = pin->stage.number, .count = pin->stage.count,
                              .is_baking = (pin->stage.flags & STAGE_IS_BAKING) != 0,
                              .is_repair = (pin->stage.flags & STAGE_IS_REPAIR) != 0,
-                             .end_ns = pin->stage.end_ns);
+                             .batch_number = pin->stage.batch_number, .end_ns = pin->stage.end_ns);
         group->rollout.stage = &group->stage;
     }
     page->work += (path.len + pin->only.len + pin->deployer.len) / WORK_BYTES;
@@ -371,30 +372,40 @@ static struct group *group_of(struct page *page, const struct watched_path *at)
 
 /* ---- hosts ---- */
 
-/* Returns the newest zxid that this host may load for the group's path. Returns 0 if no pin restricts the host. */
-static uint64_t allowed_zxid(struct page *page, const struct group *group, struct node_name host)
+/* The fields of an Answer with these names. Both are 0 if no pin restricts the host. */
+struct limits {
+    uint64_t allowed_zxid;
+    uint64_t fallback_zxid;
+};
+
+/* Finds what this host may load for the group's path. `report` is its last one, or NULL. */
+static struct limits limits_of(struct page *page, const struct group *group, struct node_name host,
+                               const struct report *report)
 {
     char name[HOST_NAME_BYTES_MAX + 1];
-    uint64_t zxid = 0;
+    struct limits limits = {.allowed_zxid = UINT64_MAX, .fallback_zxid = UINT64_MAX};
 
     memcpy(name, host.bytes, host.len);
     name[host.len] = '\0';
     for (size_t i = 0; i < group->pin_count; i++) {
         const struct pin *pin = &page->pins.pin[group->pins[i]];
         page->work += pin->only.len / WORK_BYTES + pin->stage.extra_ranks.len / WORK_RANK_BYTES;
-        if ((zxid == 0 || pin->zxid < zxid) && !pin_admits(pin, name)) {
-            zxid = pin->zxid;
+        if (!pin_admits(pin, name)) {
+            uint64_t zxid = pin_limit_zxid(pin, report);
+            limits.allowed_zxid = MIN(limits.allowed_zxid, zxid);
+            limits.fallback_zxid = pin->stage.batch != 0 ? MIN(limits.fallback_zxid, pin->zxid) : 0;
         }
     }
     page->work += group->pin_count / WORK_GROUP;
-    return zxid;
+    return limits.allowed_zxid != UINT64_MAX ? limits : (struct limits){.allowed_zxid = 0};
 }
 
 /* True if a pin forbids the host to load some change of the path. That is also assumed if the pin is older than the
  * history's oldest state, because a forbidden change might already have expired. */
 static bool is_pinned(struct page *page, const struct group *group, const struct report *report)
 {
-    uint64_t allowed = report->rolls_back ? 0 : allowed_zxid(page, group, report->host);
+    uint64_t allowed =
+        report->rolls_back ? 0 : limits_of(page, group, report->host, report).allowed_zxid;
 
     return allowed != 0 && (allowed < group->rollout.zxid || allowed < group->since_zxid);
 }
@@ -644,6 +655,16 @@ static enum err read_hosts(struct page *page)
     return ERR_OK;
 }
 
+static void tell_limits(struct page *page, const struct group *group, struct node_name host)
+{
+    const struct report_batch *own = &page->batch;
+    const struct limits limits =
+        limits_of(page, group, host, own->count != 0 ? &own->report[own->count - 1] : NULL);
+
+    page->out.allowed_zxid = limits.allowed_zxid;
+    page->out.fallback_zxid = limits.fallback_zxid;
+}
+
 /* Tells a host the newest zxid that it may load. */
 static enum err read_host(struct page *page)
 {
@@ -657,15 +678,15 @@ static enum err read_host(struct page *page)
     if (tree_history_find(page->tree, page->path, &trusted, &history, &dir_len) != ERR_OK) {
         struct group above = {.at.dir = UINT64_MAX, .path = page->path};
         find_pins(page, &above);
-        page->out.allowed_zxid = allowed_zxid(page, &above, name.host);
+        tell_limits(page, &above, name.host);
         return page->out.allowed_zxid != 0 ? ERR_OK : ERR_NO_HISTORY;
     }
     name.at = watched_path_in(history.ino, page->path, dir_len);
     struct group *group = group_of(page, &name.at);
-    page->out.allowed_zxid = allowed_zxid(page, group, name.host);
     if (name.at.path.len <= WATCHED_PATH_BYTES_MAX) {
         reports_find(page->tree, &name, &page->batch);
     }
+    tell_limits(page, group, name.host);
     /* The host needs the newest report, and must know whether there are others. */
     for (size_t i = page->batch.count > 2 ? page->batch.count - 2 : 0; i < page->batch.count; i++) {
         const struct report *report = &page->batch.report[i];
@@ -752,7 +773,7 @@ uint64_t tree_rollout_allowed_zxid(struct tree *tree, struct node_name path, str
         group.at.dir = history.ino;
     }
     find_pins(page, &group);
-    uint64_t zxid = allowed_zxid(page, &group, host);
+    uint64_t zxid = limits_of(page, &group, host, /* report */ NULL).allowed_zxid;
     tree_rollout_page_free(&page->out);
     return zxid;
 }

@@ -36,6 +36,7 @@ struct tree_rollout_page {
     size_t report_count;
     Wire__HostReport **reports;
     uint64_t allowed_zxid;
+    uint64_t fallback_zxid;
     uint64_t next_cookie; /* 0 on the last page */
 };
 
@@ -47,6 +48,6 @@ enum err tree_rollout_read(struct tree *tree, const Wire__RolloutRead *read,
                            struct tree_rollout_page **out);
 void tree_rollout_page_free(struct tree_rollout_page *page); /* accepts NULL */
 
-/* Returns the newest zxid that a host which watches the absolute path may load. Returns 0 if no pin restricts the host, and
- * if memory runs out. `host` has 1 to HOST_NAME_BYTES_MAX bytes. */
+/* Returns the newest zxid that a host which watches the absolute path may load, unless it is held. Returns 0 if no pin
+ * restricts the host, and if memory runs out. `host` has 1 to HOST_NAME_BYTES_MAX bytes. */
 uint64_t tree_rollout_allowed_zxid(struct tree *tree, struct node_name path, struct node_name host);

@@ -37,6 +37,7 @@
  *     'J' be64(ino) 'c' be64(zxid) be32(part)         the journal of a history (update/history_journal.c)
  *     'J' be64(ino) 'p' or 'r' be64(hash) be64(~zxid)   empty: its index by path
  *     'J' be64(ino) 't' be64(age)          be64(zxid): a tick (ops/history_expire.c)
+ *     'J' be64(ino) 'n' or 'u' be64(zxid)  the note of an entry, or the cause of its unfinished deploy
  *     'U', 'V'                             keys of clients (nodes/client_key.c)
  *     'B' be64(ino)                        be64(directory) name: the name that an application's node vacated
  *     'B' be64(directory) name             be64(ino) be64(time): the reverse mapping (update/inherit.c)

@@ -167,6 +167,11 @@ static struct row_key note_key(uint64_t dir, uint64_t zxid)
     return key_of_journal(dir, 'n', zxid);
 }
 
+static struct row_key stop_cause_key(uint64_t dir, uint64_t zxid)
+{
+    return key_of_journal(dir, 'u', zxid);
+}
+
 void journal_add_note(struct tree *tree, struct node_name note)
 {
     for (size_t i = 0; i < tree->output.change_count; i++) {
@@ -397,6 +402,7 @@ struct reader {
     void *arg;
     struct buffer row;
     struct buffer note;
+    struct buffer stop_cause;
 };
 
 /* Passes the changes of the entry at the cursor to each(). Returns false if each() stopped the scan. */
@@ -404,6 +410,9 @@ static bool read_entry(struct tree *tree, struct reader *reader, struct tree_log
 {
     if (!row_get(tree, note_key(reader->dir, cursor->zxid), &reader->note)) {
         buffer_clear(&reader->note);
+    }
+    if (!row_get(tree, stop_cause_key(reader->dir, cursor->zxid), &reader->stop_cause)) {
+        buffer_clear(&reader->stop_cause);
     }
     /* Skip the rows whose changes were already read. A division finds the next row, because a full row has
      * PART_RECORDS records and all changes of a log entry come before its keys. */
@@ -417,6 +426,7 @@ static bool read_entry(struct tree *tree, struct reader *reader, struct tree_log
         struct journal_part part = journal_part_of(key.bytes, reader->row.data, reader->row.len);
         while (journal_next_change(&part, &change)) {
             change.note = name_of(reader->note.data, reader->note.len);
+            change.stop_cause = name_of(reader->stop_cause.data, reader->stop_cause.len);
             if (position++ >= cursor->skip && concerns(&change, reader->path) &&
                 !reader->each(reader->arg, &change)) {
                 cursor->skip = position;
@@ -448,6 +458,7 @@ bool tree_history_log(struct tree *tree, const struct tree_history *history, str
     }
     buffer_done(&reader.row);
     buffer_done(&reader.note);
+    buffer_done(&reader.stop_cause);
     return is_at_end;
 }
 
@@ -467,4 +478,17 @@ uint64_t tree_history_newest(struct tree *tree, const struct tree_history *histo
         return cursor.zxid;
     }
     return zxid != 0 ? zxid : history_get(tree, history->ino)->start_zxid;
+}
+
+void journal_add_stop_cause(struct tree *tree, uint64_t dir, struct node_name path, uint64_t zxid,
+                            struct node_name cause)
+{
+    const struct history *history = history_get(tree, dir);
+    struct tree_log_cursor cursor = {.zxid = zxid};
+    uint64_t listed_zxid = 0;
+
+    (void)tree_history_log(tree, &history->state, path, &cursor, take_zxid, &listed_zxid);
+    if (listed_zxid == zxid && row_read(tree, stop_cause_key(dir, zxid)) == NULL) {
+        past_add(tree, history, stop_cause_key(dir, zxid), cause.bytes, cause.len);
+    }
 }
