@@ -63,6 +63,10 @@ static struct agent_action idle(struct agent *agent)
     if (now_ms >= agent->again_ms) {
         force_round(agent);
     }
+    if (agent->host.is_held && step_is_unhealthy(agent)) {
+        agent->host.is_held = false;
+        schedule_change(&agent->schedule, agent->schedule.changed_zxid, now_ms);
+    }
     uint64_t due_ms = schedule_due_ms(&agent->schedule);
     /* A probe and a round take turns if both are due. */
     if (now_ms >= agent->probe_ms && (now_ms < due_ms || agent->state == AGENT_RELEASING)) {
@@ -151,6 +155,7 @@ static struct agent_action after_releasing(struct agent *agent)
 
 static struct agent_action start(struct agent *agent)
 {
+    agent->host.started_ms = agent->event.now_ms;
     if (agent->config.installs || step_has_probes(agent)) {
         agent->probe_ms = agent->event.now_ms + agent->config.health_interval_ms;
     }
@@ -266,6 +271,11 @@ void agent_on_new_history(struct agent *agent, uint64_t zxid)
         last->running_zxid = MAX(zxid, last->zxid);
     }
     last->zxid = MAX(zxid, last->zxid);
+}
+
+uint64_t agent_choose_zxid(const struct agent *agent, uint64_t pinned_zxid)
+{
+    return step_is_unhealthy(agent) ? pinned_zxid : MAX(pinned_zxid, agent->report.running_zxid);
 }
 
 /* The report names a version that the host runs, and no refusal. */

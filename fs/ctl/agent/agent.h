@@ -229,9 +229,14 @@ struct agent_host {
     uint64_t retry_after_zxid;
     enum verdict before; /* the health before the newest change */
     enum agent_exit exit;
-    bool has_adopted; /* this process has applied a version */
-    bool owes_reload; /* the service may have other files than the committed ones */
-    bool owes_check;  /* the check has last run on a version that is not committed */
+    uint64_t
+        started_ms; /* the last sign that the service starts: a boot, a reload, or the state of its unit */
+    uint64_t probed_ms;  /* the last probe */
+    uint64_t healthy_ms; /* the last one that has passed */
+    bool is_held;        /* that of the last fetched version */
+    bool has_adopted;    /* this process has applied a version */
+    bool owes_reload;    /* the service may have other files than the committed ones */
+    bool owes_check;     /* the check has last run on a version that is not committed */
 };
 
 /* When the agent applies the same version once more. */
@@ -286,6 +291,10 @@ void agent_on_own_report(struct agent *agent, uint64_t newest_zxid, uint64_t run
 
 /* The path has got a history at `zxid`, and has not changed since the last round. */
 void agent_on_new_history(struct agent *agent, uint64_t zxid);
+
+/* Returns the version for a host that a pin with batches does not admit. The host is "held" at a version that is newer
+ * than the pinned one, unless it is unhealthy. */
+uint64_t agent_choose_zxid(const struct agent *agent, uint64_t pinned_zxid);
 
 /* Returns the report of a host that has no result for the new version yet. */
 struct agent_report agent_waiting_report(const struct agent *agent);

@@ -2,8 +2,6 @@
  *
  * The state machine from RESTORING to RELEASING, the last state first. agent.c has the invariants.
  */
-#include <sys/param.h>
-
 #include "fs/ctl/agent/agent_step.h"
 
 /* ---- the end of a round ---- */
@@ -70,8 +68,6 @@ struct agent_action step_after_proving_back(struct agent *agent)
 
 struct agent_action step_after_reloading_back(struct agent *agent)
 {
-    uint64_t retry_ms = agent->config.retry_ms;
-
     if (agent->event.result != AGENT_OK) {
         agent->notes |= AGENT_NOTE_ROLLBACK_FAILED;
         return close_rollback(agent);
@@ -79,7 +75,7 @@ struct agent_action step_after_reloading_back(struct agent *agent)
     step_note_skipped_exec(agent);
     agent->host.owes_reload = false;
     agent->host.running_content = agent->round.previous_content;
-    if (step_begin_proof(agent, retry_ms != 0 ? MIN(retry_ms, PROOF_MS) : PROOF_MS)) {
+    if (step_begin_proof(agent)) {
         return step_probe_when_settled(agent, AGENT_PROVING_BACK);
     }
     return step_after_proving_back(agent);

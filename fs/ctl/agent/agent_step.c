@@ -111,10 +111,27 @@ struct agent_action step_probe(struct agent *agent, enum agent_state state, enum
     return step_enter(agent, state, AGENT_DO_PROBE);
 }
 
-bool step_begin_proof(struct agent *agent, uint64_t limit_ms)
+/* The time that a service gets to become healthy. */
+static uint64_t start_limit_ms(const struct agent *agent)
+{
+    return agent->config.retry_ms != 0 ? agent->config.retry_ms : PROOF_MS;
+}
+
+bool step_is_unhealthy(const struct agent *agent)
+{
+    const struct agent_host *host = &agent->host;
+    bool is_starting = agent->health.verdict == VERDICT_FAILING &&
+                       host->started_ms >= host->healthy_ms &&
+                       host->probed_ms < host->started_ms + start_limit_ms(agent);
+
+    return PLANT(UNHEALTHY_HOST_HELD, false, verdict_is_unhealthy(agent->health.verdict)) &&
+           !PLANT(STARTING_HOST_RETURNS, false, is_starting);
+}
+
+bool step_begin_proof(struct agent *agent)
 {
     agent->health.series = SERIES_PATIENT;
-    agent->health.until_ms = agent->event.now_ms + limit_ms;
+    agent->health.until_ms = agent->event.now_ms + start_limit_ms(agent);
     if (agent->event.probe == PROBE_DEAD || step_judge_probe(agent) == PROBE_EXITED) {
         return health_take(&agent->health, agent->event.probe, agent->event.now_ms);
     }
@@ -136,6 +153,18 @@ void step_plan_probe(struct agent *agent)
     agent->probe_ms = agent->event.now_ms + MAX(agent->config.health_interval_ms, least_ms);
 }
 
+static void note_times(struct agent_host *host, const struct agent_event *event)
+{
+    host->probed_ms = event->now_ms;
+    if (event->probe == PROBE_HEALTHY) {
+        host->healthy_ms = event->now_ms;
+    } else if (event->probe == PROBE_STOPPED || event->probe == PROBE_UNDECIDED) {
+        host->started_ms = event->now_ms;
+    } else {
+        host->started_ms = MAX(host->started_ms, event->active_ms);
+    }
+}
+
 bool step_take_probe(struct agent *agent)
 {
     /* In a shutdown, the service ends at the same time as the agent. */
@@ -143,6 +172,7 @@ bool step_take_probe(struct agent *agent)
         agent->event.probe = PROBE_UNDECIDED;
         return false;
     }
+    note_times(&agent->host, &agent->event);
     /* A service that stops only now must not look as if it was stopped before this version. */
     bool has_stopped =
         step_judge_probe(agent) == PROBE_STOPPED && agent->health.verdict != VERDICT_STOPPED;

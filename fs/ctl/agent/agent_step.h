@@ -41,7 +41,10 @@ bool step_has_probe_passed(const struct agent *agent);
 struct agent_action step_probe(struct agent *agent, enum agent_state state, enum series series);
 
 /* Call this after a reload. Returns false if its event has the result already. */
-bool step_begin_proof(struct agent *agent, uint64_t limit_ms);
+bool step_begin_proof(struct agent *agent);
+
+/* True if the verdict is unhealthy, unless the last probe has met a service that still had time to start. */
+bool step_is_unhealthy(const struct agent *agent);
 
 /* The first probe of step_begin_proof. */
 struct agent_action step_probe_when_settled(struct agent *agent, enum agent_state state);

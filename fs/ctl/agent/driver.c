@@ -183,7 +183,9 @@ static void take_notes(struct driver *driver, unsigned notes)
         {AGENT_NOTE_STILL_UNHEALTHY, "the previous version is back, but is still unhealthy"},
     };
 
-    if ((notes & AGENT_NOTE_APPLYING) != 0 && driver->source.is_repair) {
+    /* With batches, source_fetch has sent this report. */
+    if ((notes & AGENT_NOTE_APPLYING) != 0 && driver->source.is_repair &&
+        !driver->source.has_batches) {
         status_send(&driver->status, &driver->agent);
         reporter_flush(&driver->status.reporter);
     }
@@ -442,6 +444,7 @@ static enum agent_result carry_out(struct driver *driver, struct agent_action ac
     case AGENT_DO_PROBE:
         context_sleep(&driver->context, action.at_ms);
         out->probe = service_probe(&driver->service);
+        out->active_ms = service_active_ms(&driver->service);
         break;
     case AGENT_DO_COMMIT:
         return commit(driver);

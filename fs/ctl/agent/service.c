@@ -522,6 +522,16 @@ enum probe service_probe(struct service *service)
     return probe;
 }
 
+uint64_t service_active_ms(const struct service *service)
+{
+    uint64_t active_us = 0;
+
+    for (size_t i = 0; i < service->unit_count; i++) {
+        active_us = MAX(active_us, service->units[i].active_us);
+    }
+    return active_us / 1000;
+}
+
 bool service_checks_health(const struct service *service)
 {
     for (size_t i = 0; i < service->unit_count; i++) {

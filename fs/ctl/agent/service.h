@@ -38,6 +38,9 @@ enum agent_result service_reload(struct service *service, const struct agent_act
                                  struct agent_event *out);
 enum probe service_probe(struct service *service);
 
+/* Returns when a unit has last become active, as of the last probe, or 0. */
+uint64_t service_active_ms(const struct service *service);
+
 /* False if no probe would notice that the service has died. */
 bool service_checks_health(const struct service *service);
 

@@ -426,3 +426,32 @@ TEST(a_signal_reports_no_refusal_and_the_next_process_owes_the_reload)
     host.action = agent_step(&host.agent, &host.world);
     follow(&host, ROLLED_BACK "probe abort release fetch");
 }
+
+TEST(the_hosts_own_rollback_gets_the_whole_retry)
+{
+    struct host host;
+
+    begin(&host);
+    host.agent.config.retry_ms = 60000;
+    change(&host, 2, CHECKED "reload probe:dead " ROLLED_BACK);
+    uint64_t reloaded_ms = host.world.now_ms;
+    follow(&host, "*probe:fails abort report");
+    assert_true(host.world.now_ms >= reloaded_ms + 60000);
+}
+
+TEST(a_held_host_gives_its_version_up_once_its_unit_has_had_the_time_to_start)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, APPLIED "release");
+    host.agent.host.is_held = true;
+    host.agent.config.retry_ms = 3 * host.agent.config.health_interval_ms / 2;
+    host.world.active_ms = host.action.at_ms;
+    follow(&host, "wait probe:fails health wait probe:fails health");
+    assert_int_equal(host.agent.health.verdict, VERDICT_FAILING);
+    assert_int_equal(agent_choose_zxid(&host.agent, 1), 2);
+    follow(&host, "wait probe:fails health");
+    assert_int_equal(agent_choose_zxid(&host.agent, 1), 1);
+    assert_int_equal(host.action.kind, AGENT_DO_FETCH);
+}
