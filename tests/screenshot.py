@@ -61,7 +61,7 @@ def main(file: str) -> None:
         start_deploy(run, cleanup)
         page.call('Page.navigate', url=f'http://127.0.0.1:{PAGE_PORT}/')
         page.text('#deploys', r'baking, .* left\s+2 applied, 6 held back')
-        page.text('#state', 'works')
+        page.text('#state', 'the replicas work')
         page.call('Emulation.setScrollbarsHidden', hidden=True)
         page.screenshot(file, 1000, height=580)
 

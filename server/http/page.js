@@ -12,7 +12,7 @@ const TICK_MS = 2 * 60 * 1000;
 const PLOT_TOP = 8;
 const PLOT_BOTTOM = 120;
 const PLOT_LEFT = 44; // room for the scale
-const STATES = { works: ['works', 'good'], at_risk: ['at risk', 'risk'], no_changes: ['accepts no changes', 'bad'] };
+const STATES = { works: ['the replicas work', 'good'], at_risk: ['at risk', 'risk'], no_changes: ['accepts no changes', 'bad'] };
 const HOST_STATES = [['applied', 'good'], ['refused', 'bad'], ['waiting', 'risk'], ['pinned', 'pinned'], ['away', 'soft']];
 const TROUBLES = [['unhealthy', 'bad'], ['stopped', 'risk'], ['edited', 'risk']]; // such a host has a state too
 const PRESENCES = { away: 'risk', connected: 'good', idle: 'soft' }; // in the order of the list
@@ -152,9 +152,10 @@ function plot(id, status, first, second) {
     shape('polyline', { class: name, points: past.map((step, i) => point(step[at], i)).join(' ') })));
 }
 
-const opener = (where, text) => button(text ?? where, () => {
+const opener = (where, text) => button(text ?? where, async () => {
   location.hash = encodeURIComponent(where);
-  byId('way').scrollIntoView({ block: 'nearest' });
+  await browse().catch(() => {}); // Without the node, the page may be too short to scroll that far.
+  byId('tree').scrollIntoView();
 });
 const path = (row) => row.path === null ? HIDDEN : opener(row.path);
 
@@ -319,8 +320,13 @@ const unhealthyBox = (rollout) => alarmBox(
 
 /** A box for a deploy: who runs it and why, its stage, the time left, and how the hosts are. */
 function deployBox(rollout, now) {
-  const { abandoned, deployer, path, stage, stages, baking, end_ms: end, rolling_back: isRollback } = rollout.deploy;
+  const { abandoned, deployer, path, stage, stages, baking, end_ms: end, rolling_back: isRollback, batch, batch_number: batchNumber } = rollout.deploy;
   const by = deployer ? `Started by ${deployer}. ` : '';
+  if (abandoned && batch) {
+    return alarmBox(`A deploy of ${pathText(rollout)} has stopped`,
+      `${by}Healthy hosts keep what they run, and get no new changes. They move in batches of ${number(batch)} when you deploy again, ` +
+      `or go back with: quorumctl deploy --abort ${path || 'PATH'}`);
+  }
   if (abandoned) {
     return alarmBox(`A deploy of ${pathText(rollout)} has died`,
       `${by}Its pin keeps new changes from the hosts. To end it: quorumctl deploy --abort ${path || 'PATH'}`);
@@ -328,7 +334,8 @@ function deployBox(rollout, now) {
   const box = make('div', undefined, isRollback ? 'deploy rollback' : 'deploy');
   const left = end > now ? `, ${baking ? '' : 'at most '}${duration(end - now)} left` : '';
   const back = stage ? ` \u2013 the healthy hosts up to stage ${stage} of ${stages} still have the change` : ' \u2013 waiting for the last hosts';
-  const step = stage ? ` \u2013 stage ${stage} of ${stages}, ${baking ? 'baking' : 'waiting for its hosts'}${left}` : '';
+  const awaited = batch ? `batch ${number(batchNumber)} (${counted(batch, 'host')} at a time)` : 'its hosts';
+  const step = stage ? ` \u2013 stage ${stage} of ${stages}, ${baking ? 'baking' : `waiting for ${awaited}`}${left}` : '';
   const steps = make('div', undefined, 'steps');
   for (let at = 1; at <= stages; at++) steps.append(make('span', undefined, at < stage ? 'passed' : at === stage && 'current'));
   const counts = [...HOST_STATES, ...TROUBLES].filter(([state]) => rollout[state] > 0)
@@ -368,13 +375,21 @@ function refusalBox(rollout) {
   return box;
 }
 
-/** Each state that has hosts gets a visible part, even one host of thousands. */
+/** Each state that has hosts gets a visible part, even one host of thousands. An unhealthy host counts only as that. */
 function hostBar(rollout) {
   const bar = make('div', undefined, 'bar');
-  for (const [state, name] of HOST_STATES.filter(([key]) => rollout[key] > 0)) {
+  const known = rollout.unhealthy_states;
+  let unknown = Object.values(known).reduce((rest, count) => rest - count, rollout.unhealthy); // of paths that are not public
+  const parts = HOST_STATES.map(([state, name]) => {
+    const count = rollout[state] - (known[state] ?? 0);
+    const guessed = Math.min(count, unknown);
+    unknown -= guessed;
+    return [state, name, count - guessed];
+  });
+  for (const [state, name, count] of [['unhealthy', 'bad unhealthy', rollout.unhealthy], ...parts].filter(([, , hosts]) => hosts > 0)) {
     const part = bar.appendChild(make('span', undefined, name));
-    part.style.flexGrow = rollout[state];
-    part.title = `${state}: ${number(rollout[state])}`;
+    part.style.flexGrow = count;
+    part.title = `${state}: ${number(count)}`;
   }
   return bar;
 }
@@ -385,6 +400,23 @@ function missingHosts(rollout, state, name) {
   const line = make('p');
   line.append(make('span', `${rollout.path ?? '(other paths)'}, ${state}: `, name), names);
   return [line];
+}
+
+function versionText(version) {
+  const text = make('span', [version.restores_zxid && `a rollback to zxid ${version.restores_zxid}`, version.note].filter(Boolean).join(': '));
+  if (version.stop_cause) text.append(make('div', `Its deploy stopped: ${version.stop_cause}`, 'risk'));
+  return text.textContent && text;
+}
+
+function showVersions(rollouts) {
+  const undated = (v) => make('span', v.zxid ? HIDDEN : '(not in the history)', 'soft');
+  table('versions', [
+    ['path', path, 'text'],
+    ['hosts', (v) => make('b', number(v.hosts)), 'number'],
+    ['zxid', (v) => v.zxid && v.zxid.toString(), 'number'],
+    ['time (UTC)', (v) => v.time_ms ? dateTime(v.time_ms) : undated(v)],
+    ['note', versionText, 'text'],
+  ], rollouts.flatMap((r) => r.versions.map((version) => ({ ...version, path: r.path }))), 'No online host runs a public path.');
 }
 
 function showRollouts(status) {
@@ -405,6 +437,7 @@ function showRollouts(status) {
     ...TROUBLES.filter(([state]) => rollouts.some((r) => r[state] > 0)).map(count),
     ...rollouts.some(pin) ? [['only for', pin, 'text'], ['since (UTC)', (r) => r.pin && dateTime(r.pin.time_ms).slice(0, 16)]] : [],
   ], rollouts, '');
+  showVersions(rollouts);
   const named = [...TROUBLES, ['waiting', 'risk'], ['away', 'soft']];
   byId('missing').replaceChildren(...rollouts.flatMap((r) => named.flatMap(([state, name]) => missingHosts(r, state, name))),
     ...rollouts.filter((r) => r.failed_deploy?.latest === false).slice(0, FOLDED_ROWS)
@@ -427,6 +460,7 @@ function historyBlock(history) {
     ['program', (c) => writer(c)[2], 'text'],
     ['change', (c) => c.event],
     ['path', name, 'text'],
+    ...history.changes.some((c) => c.note) ? [['note', (c) => c.note, 'text']] : [],
   ], history.changes, 'No recent change is public.');
   return block;
 }

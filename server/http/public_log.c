@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/node/deploy_log.h"
+#include "common/node/versions.h"
 #include "server/http/answer.h"
 
 enum err public_check_listable(struct tree *tree, const uint8_t *path, size_t len, uint64_t zxid)
@@ -90,6 +91,13 @@ static void order_newest_first(const struct public_log *log, const char *scope,
     }
 }
 
+/* Returns the part of an absolute path below the directory of its history. */
+static struct node_name path_below(const struct buffer *path, size_t dir_len)
+{
+    return (struct node_name){.len = path->len > 1 ? path->len - dir_len : 0,
+                              .bytes = path->data + dir_len};
+}
+
 enum err public_log_read(struct tree *tree, const struct buffer *path, struct public_log *out)
 {
     const struct tree_identity who = anonymous();
@@ -103,8 +111,7 @@ enum err public_log_read(struct tree *tree, const struct buffer *path, struct pu
     if (err != ERR_OK) {
         return err;
     }
-    const struct node_name below = {.len = path->len > 1 ? path->len - dir_len : 0,
-                                    .bytes = path->data + dir_len};
+    const struct node_name below = path_below(path, dir_len);
     out->tree = tree;
     out->dir = (struct node_name){.len = dir_len, .bytes = path->data};
     bool is_complete = tree_history_log(tree, &history, below, &cursor, add_change, out);
@@ -141,11 +148,12 @@ json_t *public_log_line_json(const struct log_line *line)
     const Wire__LoggedChange *last = line->last;
     bool has_target = line->kind == LOG_LINE_RENAMED || line->kind == LOG_LINE_EXCHANGED;
 
-    return json_pack("{s:I, s:I, s:o, s:s, s:o, s:o*}", "zxid", (json_int_t)last->zxid, "time_ms",
-                     (json_int_t)(last->time_ns / 1000000), "writer",
+    return json_pack("{s:I, s:I, s:o, s:s, s:o, s:o*, s:o*}", "zxid", (json_int_t)last->zxid,
+                     "time_ms", (json_int_t)(last->time_ns / 1000000), "writer",
                      json_of_name(last->writer.data, last->writer.len), "event", events[line->kind],
                      "path", json_of_name(line->path.data, line->path.len), "to",
-                     has_target ? json_of_name(line->other.data, line->other.len) : NULL);
+                     has_target ? json_of_name(line->other.data, line->other.len) : NULL, "note",
+                     last->note.len != 0 ? json_of_name(last->note.data, last->note.len) : NULL);
 }
 
 json_t *public_log_failure_json(const struct public_log *log)
@@ -163,4 +171,87 @@ json_t *public_log_failure_json(const struct public_log *log)
                      (json_int_t)(rollback->time_ns / 1000000), "note",
                      json_of_name(rollback->note.data, rollback->note.len), "latest",
                      !failed.has_later_deploy);
+}
+
+/* ---- the versions that hosts run ---- */
+
+struct finder {
+    struct public_log log; /* only for add_path */
+    struct tree_history history;
+    struct node_name below;
+    struct version_change found;
+    size_t reads;
+};
+
+/* Looks for a public change in the first entry. */
+static bool take_change(void *arg, const struct tree_logged *logged)
+{
+    struct finder *finder = arg;
+    struct buffer path = {0};
+
+    if (logged->zxid < finder->found.zxid) {
+        return false;
+    }
+    finder->found.zxid = logged->zxid;
+    bool is_public = add_path(&finder->log, logged->path, logged->zxid, &path) != 0;
+    buffer_done(&path);
+    if (is_public) {
+        size_t writer_len = strnlen((const char *)logged->writer.bytes, logged->writer.len);
+        finder->found = versions_change_of(
+            WIRE(LoggedChange, logged_change, .zxid = logged->zxid, .time_ns = logged->time_ns,
+                 .writer = wire_bytes(logged->writer.bytes, writer_len),
+                 .note = wire_bytes(logged->note.bytes, logged->note.len),
+                 .stop_cause = wire_bytes(logged->stop_cause.bytes, logged->stop_cause.len)));
+    }
+    return !is_public && ++finder->log.examined < PUBLIC_LOG_CHANGES_MAX;
+}
+
+static struct version_change find_change(void *arg, uint64_t zxid)
+{
+    struct finder *finder = arg;
+    struct tree_log_cursor cursor = {.zxid = zxid};
+
+    finder->found = (struct version_change){.zxid = 0};
+    finder->log.examined = 0;
+    (void)tree_history_log(finder->log.tree, &finder->history, finder->below, &cursor, take_change,
+                           finder);
+    finder->reads += 1 + finder->log.examined;
+    return finder->found;
+}
+
+static json_t *text_json(const char *text)
+{
+    return json_of_name((const uint8_t *)text, strlen(text));
+}
+
+static json_t *version_json(const struct running_version *version)
+{
+    const struct version_change *change = &version->change;
+    const struct version_change *restored = &version->restored;
+
+    return json_pack("{s:I, s:I, s:I, s:I, s:o, s:o}", "hosts", (json_int_t)version->hosts, "zxid",
+                     (json_int_t)change->zxid, "time_ms", (json_int_t)(change->time_ns / 1000000),
+                     "restores_zxid", (json_int_t)restored->zxid, "note",
+                     text_json(restored->zxid != 0 ? restored->note : change->note), "stop_cause",
+                     text_json(change->stop_cause));
+}
+
+json_t *public_log_versions_json(struct tree *tree, const struct buffer *path, uint64_t *zxids,
+                                 size_t count, size_t *reads)
+{
+    const struct tree_identity who = anonymous();
+    struct finder finder = {.log = {.tree = tree, .dir.bytes = path->data}};
+    struct versions versions = {.count = 0};
+    json_t *list = json_array();
+
+    if (tree_history_find(tree, (struct node_name){.len = path->len, .bytes = path->data}, &who,
+                          &finder.history, &finder.log.dir.len) == ERR_OK) {
+        finder.below = path_below(path, finder.log.dir.len);
+        versions_list(zxids, count, find_change, &finder, &versions);
+    }
+    for (size_t i = 0; i < versions.count; i++) {
+        (void)json_array_append_new(list, version_json(&versions.items[i]));
+    }
+    *reads += finder.reads;
+    return list;
 }

@@ -39,3 +39,8 @@ json_t *public_log_line_json(const struct log_line *line);
 
 /* Returns the last failed deploy among the changes, or JSON null. Returns NULL if out of memory. */
 json_t *public_log_failure_json(const struct public_log *log);
+
+/* Returns the versions of an absolute path that hosts run, as a JSON list. `zxids` is as for versions_list. A version has a
+ * time and texts only if its change is public. Adds the number of reads of the history to *reads. */
+json_t *public_log_versions_json(struct tree *tree, const struct buffer *path, uint64_t *zxids,
+                                 size_t count, size_t *reads);

@@ -5,10 +5,12 @@
  */
 #include "server/http/rollout_survey.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/text.h"
 #include "common/host/prometheus.h"
+#include "common/node/versions.h"
 #include "server/base/state.h"
 #include "server/http/answer.h"
 #include "server/http/public_log.h"
@@ -18,7 +20,7 @@
 #define SURVEY_PAUSE_MS 1000u
 /* Each page of a survey adds this much to the pause before the next survey. So surveys use at most 1 % of a CPU. */
 #define PAUSE_PER_PAGE_MS   200u
-#define HISTORIES_PER_PAGE  4u /* so many reads of a history cost as much as a page */
+#define CHANGES_PER_PAGE    192u /* so many changes of a history cost as much as a page */
 #define PATHS_SHOWN         200u
 #define PATH_BYTES_SHOWN    256u
 #define REFUSALS_SHOWN      50u
@@ -46,11 +48,12 @@ static json_t *row_of(json_t *rows, ProtobufCBinaryData path)
         key = "";
     }
     if (json_object_get(rows, key) == NULL) {
-        (void)json_object_set_new(rows, key,
-                                  json_pack("{s:s?, s:[], s:[], s:[], s:[], s:[], s:[]}", "path",
-                                            key[0] != '\0' ? key : NULL, "refusals", "away_hosts",
-                                            "waiting_hosts", "unhealthy_hosts", "stopped_hosts",
-                                            "edited_hosts"));
+        (void)json_object_set_new(
+            rows, key,
+            json_pack("{s:s?, s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:{}}", "path",
+                      key[0] != '\0' ? key : NULL, "refusals", "away_hosts", "waiting_hosts",
+                      "unhealthy_hosts", "stopped_hosts", "edited_hosts", "versions",
+                      "unhealthy_states"));
     }
     json_t *row = json_object_get(rows, key);
     json_decref(name);
@@ -74,7 +77,7 @@ static void add_deploy(json_t *row, const Wire__Rollout *rollout, bool has_path)
     (void)json_object_set_new(
         row, "deploy",
         json_pack(
-            "{s:o, s:o, s:b, s:I, s:I, s:b, s:I, s:b}", "deployer",
+            "{s:o, s:o, s:b, s:I, s:I, s:b, s:I, s:b, s:I, s:I}", "deployer",
             json_of_name(rollout->deployer.data, has_path ? rollout->deployer.len : 0), "path",
             json_of_name(rollout->only_path.data,
                          has_path && rollout->only_path.len <= PATH_BYTES_SHOWN
@@ -82,7 +85,8 @@ static void add_deploy(json_t *row, const Wire__Rollout *rollout, bool has_path)
                              : 0),
             "abandoned", rollout->is_abandoned, "stage", (json_int_t)stage->number, "stages",
             (json_int_t)stage->count, "baking", stage->is_baking, "end_ms",
-            (json_int_t)(stage->end_ns / 1000000), "rolling_back", rollout->rollback_zxid != 0));
+            (json_int_t)(stage->end_ns / 1000000), "rolling_back", rollout->rollback_zxid != 0,
+            "batch", (json_int_t)rollout->batch, "batch_number", (json_int_t)stage->batch_number));
 }
 
 static void add_rollout(json_t *row, const Wire__Rollout *rollout)
@@ -159,8 +163,27 @@ static void add_name(struct rollout_survey *survey, const Wire__HostReport *repo
     }
 }
 
+/* Until add_versions, a row's "versions" has the zxid of each host. */
+static void count_host(json_t *row, const Wire__HostReport *report)
+{
+    static const char *const names[] = {
+        [WIRE__HOST_STATE__HOST_APPLIED] = "applied", [WIRE__HOST_STATE__HOST_REFUSED] = "refused",
+        [WIRE__HOST_STATE__HOST_WAITING] = "waiting", [WIRE__HOST_STATE__HOST_AWAY] = "away",
+        [WIRE__HOST_STATE__HOST_PINNED] = "pinned",
+    };
+
+    if (versions_count_host(report) && json_is_string(json_object_get(row, "path"))) {
+        (void)json_array_append_new(json_object_get(row, "versions"),
+                                    json_integer((json_int_t)report->running_zxid));
+    }
+    if (!report->is_away && report->health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
+        add_number(json_object_get(row, "unhealthy_states"), names[report->state], 1);
+    }
+}
+
 static void add_report(struct rollout_survey *survey, const Wire__HostReport *report)
 {
+    count_host(row_of(survey->partial, report->path), report);
     if (report->state == WIRE__HOST_STATE__HOST_REFUSED && survey->refusal_count < REFUSALS_SHOWN) {
         add_refusal(survey, report);
     } else if (report->state == WIRE__HOST_STATE__HOST_AWAY) {
@@ -225,6 +248,28 @@ static bool add_failed_deploy(const struct rollout_survey *survey, struct replic
     return true;
 }
 
+/* Returns the number of changes that it has read. */
+static size_t add_versions(struct replica *replica, const char *key, json_t *row)
+{
+    json_t *hosts = json_object_get(row, "versions");
+    size_t count = json_array_size(hosts);
+    uint64_t *zxids = calloc(count + 1, sizeof *zxids);
+    struct buffer path = {0};
+    size_t reads = 0;
+
+    for (size_t i = 0; zxids != NULL && i < count; i++) {
+        zxids[i] = (uint64_t)json_integer_value(json_array_get(hosts, i));
+    }
+    (void)json_array_clear(hosts);
+    if (zxids != NULL && count != 0 && text_unescape(&path, key, strlen(key)) == ERR_OK) {
+        (void)json_object_set_new(
+            row, "versions", public_log_versions_json(replica->tree, &path, zxids, count, &reads));
+    }
+    buffer_done(&path);
+    free(zxids);
+    return reads;
+}
+
 /* Reads the pages of hosts, and then the histories of their paths. Returns true when the survey is complete. */
 static bool advance(struct rollout_survey *survey, struct replica *replica)
 {
@@ -234,9 +279,11 @@ static bool advance(struct rollout_survey *survey, struct replica *replica)
         }
         survey->next_row = json_object_iter(survey->partial);
     }
-    for (size_t reads = 0; survey->next_row != NULL && reads < HISTORIES_PER_PAGE;) {
-        reads += add_failed_deploy(survey, replica, json_object_iter_key(survey->next_row),
-                                   json_object_iter_value(survey->next_row));
+    for (size_t reads = 0; survey->next_row != NULL && reads < CHANGES_PER_PAGE;) {
+        const char *key = json_object_iter_key(survey->next_row);
+        json_t *row = json_object_iter_value(survey->next_row);
+        reads += add_failed_deploy(survey, replica, key, row) ? PUBLIC_LOG_CHANGES_MAX : 0;
+        reads += add_versions(replica, key, row);
         survey->next_row = json_object_iter_next(survey->partial, survey->next_row);
     }
     return survey->next_row == NULL;

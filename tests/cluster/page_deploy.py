@@ -13,7 +13,7 @@ with Browser(f'{FOLDER}/chromium') as page:
     page.call('Page.navigate', url=URL)
     page.text('#deploys', r'Deploying /config/nginx . stage 1 of 3, baking, .* left\s+2 applied, 6 held back')
     page.text('#deploys', f'Started by .*pid {DEPLOY}: keep <title> short')
-    page.text('#state', 'works')
+    page.text('#state', 'the replicas work')
     open(f'{FOLDER}/sick', 'w').close()
     page.text('#refusals', 'db.*1 is unhealthy with /config/nginx')
     assert '\u202e' not in page.text('body', 'unhealthy')

@@ -138,9 +138,14 @@ static void print_note(const struct log *log, size_t index, int indent)
 {
     const Wire__LoggedChange *change = log->lines[index].last;
 
-    if (change->note.len != 0 &&
-        (index + 1 == log->count || log->lines[index + 1].last->zxid != change->zxid)) {
+    if (index + 1 != log->count && log->lines[index + 1].last->zxid == change->zxid) {
+        return;
+    }
+    if (change->note.len != 0) {
         (void)printf("%*s  note: %s\n", indent, "", ESCAPED(change->note));
+    }
+    if (change->stop_cause.len != 0) {
+        (void)printf("%*s  the deploy stopped: %s\n", indent, "", ESCAPED(change->stop_cause));
     }
 }
 
@@ -197,7 +202,8 @@ static json_t *line_json(const struct log_line *line)
                   FIELD_IF(line->other.len != 0, other_key, line->other),
                   FIELD("kind", word_of_kind(last->node_kind)), FIELD("bytes", last->data_bytes),
                   FIELD("mode", json_sprintf("%04o", last->mode)), FIELD("uid", last->uid),
-                  FIELD("gid", last->gid), FIELD_IF(last->note.len != 0, "note", last->note));
+                  FIELD("gid", last->gid), FIELD_IF(last->note.len != 0, "note", last->note),
+                  FIELD_IF(last->stop_cause.len != 0, "stop_cause", last->stop_cause));
 }
 
 static void print_json(const struct log *log)

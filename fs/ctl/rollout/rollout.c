@@ -259,6 +259,7 @@ static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
         rollout_print(ctl, table, ctl->given['l']);
     }
     if (wait->until_ms == 0) {
+        rollout_print_versions(ctl, object);
         rollout_print_failed_deploys(ctl, table, object);
     }
     if (code == CTL_INCOMPLETE) {

@@ -45,7 +45,7 @@ uint64_t rollout_oldest_zxid(struct ctl *ctl, ProtobufCBinaryData path);
 bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer *out);
 
 /* Sends the operation, and sets *out_zxid to its entry or to 0. Waits while deploys hold the lock, and names each.
- * Deploys of one existing path go in the order of their arrival. Fails with ERR_BUSY if a stage of another deploy, without
+ * Deploys of one existing path go in the order of their arrival. Fails with ERR_BUSY if a stage or batch of another deploy, without
  * its bake, takes longer than `wait_ms` plus the time to notice that it was killed. Any other
  * operation waits for 15 s in all. */
 enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_ms,
@@ -107,6 +107,8 @@ const char *rollout_failed_step(const Wire__HostReport *report);
 void rollout_print_output(const Wire__HostReport *report);
 /* Formats a duration as in "1h5m", "2m10s" or "7s", rounded up. */
 struct ctl_text rollout_duration_text(uint64_t ms);
+/* Prints a blank and the text, as one word for a shell. */
+void rollout_print_argument(FILE *file, const char *text);
 /* Prints, indented, the command that aborts the deploy of this row. */
 void rollout_print_abort(FILE *file, const Wire__Rollout *row);
 /* Prints a line for each pin, and for that of a deploy how to end it. */
@@ -118,6 +120,12 @@ void rollout_print_failed_deploys(struct ctl *ctl, const struct rollout_table *t
 json_t *rollout_json(const struct rollout_table *table);
 json_t *rollout_paths_json(const struct rollout_table *table); /* the first list */
 json_t *rollout_report_json(const Wire__HostReport *report);   /* an element of the second */
+
+/* ---- rollout_versions.c ---- */
+
+/* Reads and prints the versions that the online hosts at and below ctl->path run. If `json` is not NULL, adds them to it as
+ * the list "versions" instead. Warns of an error. */
+void rollout_print_versions(struct ctl *ctl, json_t *json);
 
 /* ---- rollout_rollback.c ---- */
 

@@ -73,7 +73,8 @@ static void meet(const struct ctl *ctl, const Wire__Rollout *row, uint64_t wait_
 {
     uint64_t lock_zxid = row != NULL ? row->lock_zxid : 0;
     const Wire__Stage *stage = row != NULL ? row->stage : NULL;
-    uint32_t number = stage != NULL ? stage->number : 0;
+    /* Each new stage or batch raises this sum. */
+    uint32_t number = stage != NULL ? stage->number + stage->batch_number : 0;
     bool is_new = lock_zxid != holder->lock_zxid;
 
     if (is_new || number != holder->stage || (stage != NULL && stage->is_baking)) {

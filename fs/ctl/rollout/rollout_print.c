@@ -121,23 +121,32 @@ static void print_stage(const Wire__Stage *stage)
 
     (void)printf("    Stage %u/%u%s", stage->number, stage->count,
                  stage->is_baking ? ", baking" : "");
+    if (stage->batch_number != 0 && !stage->is_baking) {
+        (void)printf(", batch %u", stage->batch_number);
+    }
     if (left_ms > 0) {
         (void)printf("; %s left", rollout_duration_text((uint64_t)left_ms).text);
     }
     (void)puts(".");
 }
 
-/* Users paste this line into a shell, so the path is quoted. */
+void rollout_print_argument(FILE *file, const char *text)
+{
+    bool is_plain = text[0] != '\0' && strpbrk(text, " !\"#$&'()*;<>?[\\]^`{|}~") == NULL;
+    const char *quote = is_plain ? "" : "'";
+
+    (void)fprintf(file, " %s", quote);
+    for (; *text != '\0'; text++) {
+        (void)fprintf(file, "%s%c", *text == '\'' ? "'\\'" : "", *text);
+    }
+    (void)fputs(quote, file);
+}
+
 void rollout_print_abort(FILE *file, const Wire__Rollout *row)
 {
-    const char *path = row->only_path.len != 0 ? ESCAPED(row->only_path) : "PATH";
-    const char *quote = strpbrk(path, " !\"#$&'()*;<>?[\\]^`{|}~") != NULL ? "'" : "";
-
-    (void)fprintf(file, "    quorumctl deploy --abort %s", quote);
-    for (; *path != '\0'; path++) {
-        (void)fprintf(file, "%s%c", *path == '\'' ? "'\\'" : "", *path);
-    }
-    (void)fprintf(file, "%s\n", quote);
+    (void)fputs("    quorumctl deploy --abort", file);
+    rollout_print_argument(file, row->only_path.len != 0 ? ESCAPED(row->only_path) : "PATH");
+    (void)fputc('\n', file);
 }
 
 static void print_rollback(const Wire__Rollout *row)
@@ -161,6 +170,11 @@ static void print_deploy(const Wire__Rollout *row)
     }
     if (row->stage != NULL && !row->is_abandoned) {
         print_stage(row->stage);
+    }
+    if (row->batch != 0) {
+        (void)printf("    Hosts move in batches of %u. Until %s, a healthy host keeps the version "
+                     "that it runs.\n",
+                     row->batch, row->is_abandoned ? "the next deploy" : "its batch");
     }
     (void)printf("    The deploy by %s %s. To roll it back:\n", ESCAPED(row->deployer),
                  row->is_abandoned ? "has not finished" : "is running");
@@ -434,11 +448,13 @@ static json_t *row_json(const Wire__Rollout *row)
                              FIELD("zxid", row->only_zxid), FIELD("time_ns", row->only_ns));
         if (row->lock_zxid != 0) {
             OBJECT_ADD(pin, FIELD("deployer", row->deployer), FLAG("abandoned", row->is_abandoned),
-                       FLAG("rolling_back", row->rollback_zxid != 0));
+                       FLAG("rolling_back", row->rollback_zxid != 0),
+                       FIELD_IF(row->batch != 0, "batch", row->batch));
         }
         if (row->stage != NULL) {
             OBJECT_ADD(pin, FIELD("stage", row->stage->number), FIELD("stages", row->stage->count),
                        FLAG("baking", row->stage->is_baking),
+                       FIELD_IF(row->batch != 0, "batch_number", row->stage->batch_number),
                        FIELD_IF(row->stage->end_ns != 0, "end_ns", row->stage->end_ns));
         }
         OBJECT_ADD(object, FIELD("pin", pin));
