@@ -228,8 +228,8 @@ groups:
         expr: max by (job, namespace, ensemble, path) (quorumfs_deploy_abandoned) > 0
         labels: {severity: warning}
         annotations:
-          summary: A deploy has died, and its pin keeps the changes of {{ $labels.path }} from the hosts
-          description: Run `quorumctl deploy --abort PATH`. `quorumctl rollout status /` shows the path of the deploy.
+          summary: A deploy has died or stopped, and its pin keeps the changes of {{ $labels.path }} from the hosts
+          description: Deploy again, or run `quorumctl deploy --abort PATH`. `quorumctl rollout status /` shows the path of the deploy.
       - alert: QuorumfsHostsPinned
         expr: time() - min by (job, namespace, ensemble, path) (quorumfs_pinned_since_seconds) > 86400
         labels: {severity: warning}

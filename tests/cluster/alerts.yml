@@ -95,7 +95,7 @@ tests:
         alertname: QuorumfsDeployAbandoned
         exp_alerts:
           - exp_labels: {severity: warning, path: /config}
-            exp_annotations: {summary: 'A deploy has died, and its pin keeps the changes of /config from the hosts', description: 'Run `quorumctl deploy --abort PATH`. `quorumctl rollout status /` shows the path of the deploy.'}
+            exp_annotations: {summary: 'A deploy has died or stopped, and its pin keeps the changes of /config from the hosts', description: 'Deploy again, or run `quorumctl deploy --abort PATH`. `quorumctl rollout status /` shows the path of the deploy.'}
       - eval_time: 2m
         alertname: QuorumfsHostUnhealthy
         exp_alerts:

@@ -63,6 +63,7 @@ static void write_by_hand(void)
     size_t path = dice(0, PATHS_MAX - 1);
 
     if (world.now_ms >= world.majority_ms) {
+        world.was_edited = true;
         files.versions[path] = version_new((struct version){.is_kept = true});
         CHECK(ensemble_write(NULL, files, NULL, &files.zxid) == ERR_OK);
     }
@@ -174,7 +175,7 @@ static struct deploy_policy any_policy(void)
 {
     static const char *const stages[] = {"100%", "1", "10,50%", "30%", "5%,25%"};
     static const char *const tolerances[] = {"0", "0", "1", "10%", "50%", "100%"};
-    struct deploy_policy policy = {.wait_ms = SECONDS(40)};
+    struct deploy_policy policy = {.wait_ms = SECONDS(40), .batch.value = world.batch};
 
     CHECK(share_parse_stages(stages[dice(0, 4)], policy.shares, &policy.share_count));
     CHECK(share_parse(tolerances[dice(0, 5)], &policy.tolerance));
@@ -216,7 +217,7 @@ static void start_job(void)
 
 void storm_run(size_t host_count)
 {
-    if (one_in(10)) {
+    if (one_in(10) && world.batch == 0) {
         world.feature_level = one_in(2) ? FEATURE_STAGES : FEATURE_LIVE_STAGES;
     }
     world.recovery_ms = one_in(2) ? 0 : dice(0, SECONDS(30));

@@ -8,6 +8,7 @@
 #include "fs/ctl/deploy/deploy.h"
 
 #include <signal.h>
+#include <sys/param.h>
 
 #include "common/base/clock.h"
 #include "common/base/version.h"
@@ -66,7 +67,7 @@ static enum err poll_hosts(struct deploy *deploy, struct machine_event *event)
     const struct client_status before = status_of(deploy);
 
     event->synced_ms = clock_monotonic_ms();
-    if (err == ERR_OK && (state == MACHINE_SURVEYING || state == MACHINE_SETTLING)) {
+    if (err == ERR_OK && machine_is_before_change(&deploy->machine)) {
         err = rollout_read_names(deploy->ctl, deploy->machine.state_zxid, &table);
     } else if (err == ERR_OK) {
         err = rollout_read(deploy->ctl, deploy->machine.state_zxid, /* all_reports */ true, &table);
@@ -98,6 +99,10 @@ static enum err send_pin(struct deploy *deploy, Wire__RolloutOp op, uint64_t *ou
     unsigned tries = 1;
 
     op.at = AT_TARGET(deploy->ctl);
+    if (deploy->machine.state == MACHINE_STOPPING) {
+        op.stop_cause = wire_text(deploy_failure_cause(deploy));
+        op.stopped_zxid = MAX(deploy->machine.change_zxid, deploy->machine.rollback_zxid);
+    }
     do {
         if (op.change_zxid != 0) {
             op.change_zxid = deploy->machine.state_zxid;
@@ -194,6 +199,8 @@ static enum deploy_result dry_run(struct deploy *deploy)
 {
     uint64_t zxid = 0;
 
+    deploy->machine.fleet.batches.size =
+        policy_batch(&deploy->options->policy, &deploy->machine.fleet);
     deploy_warn_of_hosts(deploy);
     if (ctl_end(deploy->ctl, deploy->options->argument, deploy_review_pin(deploy)) != CTL_OK ||
         deploy_change(deploy, &zxid) != ERR_OK) {
@@ -249,13 +256,21 @@ static bool open_dir(struct deploy *deploy)
     return true;
 }
 
+static uint32_t level_of(const struct deploy_policy *policy)
+{
+    if (policy->batch.value != 0) {
+        return FEATURE_BATCHES;
+    }
+    return policy->share_count != 0 ? FEATURE_STAGES : FEATURE_DEPLOYS;
+}
+
 static bool connect_for(struct deploy *deploy)
 {
     const struct deploy_options *options = deploy->options;
     struct ctl *ctl = deploy->ctl;
 
     if (!rollout_open(ctl, options->argument, options->is_dry_run ? 0 : DEPLOY_SESSION_MS,
-                      options->policy.share_count != 0 ? FEATURE_STAGES : FEATURE_DEPLOYS)) {
+                      level_of(&options->policy))) {
         return false;
     }
     deploy->machine = (struct machine){.policy = &options->policy,

@@ -30,12 +30,17 @@
  * --abort takes the lock over and restores the files. If somebody else changes the path during a deploy, that deploy
  * fails and restores nothing, because that would remove the other change.
  *
+ * That return restarts all those hosts together. So with --batch, the pin also "holds" each healthy host that it does not
+ * admit at the version that this host runs. A closed pin then moves only unhealthy hosts. The next deploy, or --abort,
+ * leaves the pin at zxid 100, and admits the hosts to its own version a batch at a time.
+ *
  * Each module of the driver includes only those in the rows below its own:
  *
  *     deploy_command                                 the options and the help
  *     deploy                                         connects, and carries out the machine's actions
  *     deploy_lock, deploy_write                      take the lock; send the change and the rollbacks
  *     deploy_print, deploy_earlier                   tell the user; find the entries of a dead deploy
+ *     deploy_stop                                    tells how to go on after a stop with batches
  *     deploy_hosts, deploy_changes                   name the hosts; read the history
  *     deploy_checks, deploy_templates, deploy_diff   examine a version
  *     deploy_secrets, deploy_values                  check .qsecrets; work out what each host gets

@@ -24,6 +24,7 @@ enum {
     ABORT,
     DIFF,
     HOST,
+    BATCH,
 };
 
 /* The functions that take options print an error if they return false. */
@@ -31,7 +32,8 @@ enum {
 static bool take_abort(const struct ctl *ctl)
 {
     for (const struct ctl_option *option = ctl->command->options; option->letter != 0; option++) {
-        bool is_allowed = option->letter == ABORT || option->letter == 'w' || option->letter == 'm';
+        bool is_allowed = option->letter == ABORT || option->letter == 'w' ||
+                          option->letter == 'm' || option->letter == BATCH;
         if (ctl->given[(int)option->letter] && !is_allowed) {
             (void)ctl_usage(ctl, "--abort does not take --%s", option->long_name);
             return false;
@@ -116,6 +118,15 @@ static bool take_share(const struct ctl *ctl, int option, struct share *out)
     return false;
 }
 
+static bool take_batch(const struct ctl *ctl, struct share *out)
+{
+    if (!ctl->given[BATCH] || (share_parse(ctl->value[BATCH], out) && out->value != 0)) {
+        return true;
+    }
+    (void)ctl_usage(ctl, "--batch needs a number of hosts above 0, such as 1 or 10%%");
+    return false;
+}
+
 static bool take_options(const struct ctl *ctl, struct deploy_options *out)
 {
     *out = (struct deploy_options){.argument = ctl->argv[ctl->argc - 1],
@@ -149,6 +160,7 @@ static bool take_options(const struct ctl *ctl, struct deploy_options *out)
            ctl_duration(ctl, ctl->value[BAKE], SECOND_MS, 0, ROLLOUT_WAIT_MS_MAX,
                         &out->policy.bake_ms) &&
            take_canaries(ctl, &out->policy.canaries) && take_stages(ctl, out) &&
+           take_batch(ctl, &out->policy.batch) &&
            take_share(ctl, TOLERATE, &out->policy.tolerance) &&
            take_share(ctl, REQUIRE, &out->policy.required);
 }
@@ -185,6 +197,9 @@ const struct command command_deploy = {
             "      --canary HOSTS     try it on these hosts first; HOSTS are names or\n"
             "                         patterns, such as 'web1?,db3'; may be repeated\n"
             "      --stages LIST      then on this many hosts, as in 5%,25%; may be repeated\n"
+            "      --batch N|N%       move only this many hosts at a time; if the deploy is\n"
+            "                         cancelled, or fails after its first batch, healthy\n"
+            "                         hosts keep what they run, and nothing is rolled back\n"
             "      --bake TIME        watch the hosts' health for this time after each stage\n"
             "      --tolerate N|N%    allow this many of the hosts reached to fail, in all\n"
             "                         and for each changed path (default: 0)\n"
@@ -194,7 +209,7 @@ const struct command command_deploy = {
             "      --at WHEN          roll back: deploy the version that PATH had at WHEN;\n"
             "                         WHEN is a zxid, 18:00, yesterday, or an age such as 2h\n"
             "      --abort            end the running or dead deploy of PATH, roll it back,\n"
-            "                         and wait for the hosts; takes only -w and -m\n"
+            "                         and wait for the hosts; takes only -w, -m and --batch\n"
             "      --exclude PATTERN  neither copy nor remove these names; may be repeated\n"
             "      --private PATTERN  give these files the mode 600; may be repeated\n"
             "      --public PATTERN   let all users read the private keys in these files;\n"
@@ -217,25 +232,16 @@ const struct command command_deploy = {
             "failed on hosts, 4 too few hosts have it, it was aborted, or somebody else\n"
             "changed PATH, 5 it is kept although some hosts lack it, 1 another error, 128+N\n"
             "signal N.\n",
-    .options = {{CANARY, "canary", true},
-                {STAGES, "stages", true},
-                {BAKE, "bake", true},
-                {TOLERATE, "tolerate", true},
-                {REQUIRE, "require", true},
-                {'w', "wait", true},
-                MOMENT_OPTION,
-                {EXCLUDE, "exclude", true},
-                {PRIVATE, "private", true},
-                {PUBLIC, "public", true},
-                {SECRETS, "secrets", true},
-                {MODES, "modes", false},
-                {ALLOW_EMPTY, "allow-empty", false},
-                {NO_HOSTS, "no-hosts", false},
-                {ABORT, "abort", false},
-                {'m', "message", true},
-                {'n', "dry-run", false},
-                {DIFF, "diff", false},
-                {HOST, "host", true}},
+    .options = {{CANARY, "canary", true},      {STAGES, "stages", true},
+                {BATCH, "batch", true},        {BAKE, "bake", true},
+                {TOLERATE, "tolerate", true},  {REQUIRE, "require", true},
+                {'w', "wait", true},           MOMENT_OPTION,
+                {EXCLUDE, "exclude", true},    {PRIVATE, "private", true},
+                {PUBLIC, "public", true},      {SECRETS, "secrets", true},
+                {MODES, "modes", false},       {ALLOW_EMPTY, "allow-empty", false},
+                {NO_HOSTS, "no-hosts", false}, {ABORT, "abort", false},
+                {'m', "message", true},        {'n', "dry-run", false},
+                {DIFF, "diff", false},         {HOST, "host", true}},
     .many = {CANARY, STAGES, EXCLUDE, PRIVATE, PUBLIC},
     .arguments_min = 1,
     .arguments_max = 2,

@@ -137,8 +137,13 @@ static enum err add_deploy(const struct deploy *deploy, bool sees_deploys, struc
         if (is_in_doubt) {
             warn(deploy, entry, "which this key cannot tell from an unfinished deploy");
         }
-        if (is_in_doubt || deploy_log_is_by(writer, DEPLOY_PROGRAM)) {
-            return add_entry(entry, rollback);
+        if (!is_in_doubt && !deploy_log_is_by(writer, DEPLOY_PROGRAM)) {
+            continue;
+        }
+        enum err err = add_entry(entry, rollback);
+        /* With batches, several unfinished deploys can share a pin. */
+        if (err != ERR_OK || deploy->machine.fleet.batches.size == 0) {
+            return err;
         }
     }
     return ERR_OK;

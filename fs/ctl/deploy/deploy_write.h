@@ -15,6 +15,9 @@
  * run only prints them. */
 enum err deploy_change(struct deploy *deploy, uint64_t *out_zxid);
 
+/* Returns why the deploy has failed, for the history. */
+const char *deploy_failure_cause(const struct deploy *deploy);
+
 /* DO_ROLL_BACK: gives the path its version of machine.base_zxid again, except the excluded names. */
 enum err deploy_roll_back(struct deploy *deploy, uint64_t *out_zxid);
 

@@ -11,21 +11,6 @@ static bool is_present_inside(const struct fleet_host *host)
     return host->standing >= STANDING_PENDING && !fleet_is_away(host->report);
 }
 
-static bool is_witness(const struct fleet *fleet, const struct fleet_host *host)
-{
-    return host->was_healthy && fleet_is_concerned(fleet, fleet->table->rows[host->row]);
-}
-
-static bool has_witness_outside(const struct fleet *fleet)
-{
-    for (size_t i = 0; i < fleet->host_count; i++) {
-        if (fleet->hosts[i].standing == STANDING_OUTSIDE && is_witness(fleet, &fleet->hosts[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static int by_rank(const void *a, const void *b)
 {
     uint64_t left = (*(struct fleet_host *const *)a)->report->rank;
@@ -48,10 +33,9 @@ static void admit(struct fleet *fleet, uint64_t low, uint64_t high)
     }
 }
 
-static enum err raise_rank(struct fleet *fleet, struct share share)
+enum err fleet_widen(struct fleet *fleet, struct share share)
 {
     struct fleet_host **outside = calloc(fleet->host_count + 1, sizeof(struct fleet_host *));
-    bool needs_witness = has_witness_outside(fleet);
     uint64_t inside = 0;
     size_t count = 0;
 
@@ -66,9 +50,12 @@ static enum err raise_rank(struct fleet *fleet, struct share share)
     }
     qsort((void *)outside, count, sizeof(struct fleet_host *), by_rank);
     uint64_t wanted = share_rounded_up(share, inside + count);
-    for (size_t i = 0; i < count && (i == 0 || inside + i < wanted || needs_witness); i++) {
+    for (size_t i = 0; i < count && (i == 0 || inside + i < wanted); i++) {
+        if (i == fleet->batches.room) {
+            fleet->batches.has_next = true;
+            break;
+        }
         fleet->reach.rank = outside[i]->report->rank;
-        needs_witness = needs_witness && !is_witness(fleet, outside[i]);
     }
     free((void *)outside);
     admit(fleet, 0, fleet->reach.rank);
@@ -77,13 +64,15 @@ static enum err raise_rank(struct fleet *fleet, struct share share)
 
 /* Returns the host that is to try a path for which the stage has no good one, or NULL. To raise the rank until it includes
  * that host could release most hosts of the other paths. */
-static const struct fleet_host *choose_extra_rank(const struct fleet_group *group)
+static const struct fleet_host *choose_extra_rank(const struct fleet *fleet,
+                                                  const struct fleet_group *group)
 {
     const struct fleet_host *best = NULL;
     bool has_host = false;
 
     for (const struct fleet_host *host = group->hosts; host < group->hosts + group->count; host++) {
-        if (host->was_healthy &&
+        /* A host that has refused the last version may still serve, so a batch waits for its result first. */
+        if ((host->was_healthy || fleet->batches.size != 0) &&
             (host->standing == STANDING_PENDING || host->standing == STANDING_HEALTHY)) {
             return NULL;
         }
@@ -97,18 +86,16 @@ static const struct fleet_host *choose_extra_rank(const struct fleet_group *grou
     return best != NULL && (best->was_healthy || !has_host) ? best : NULL;
 }
 
-enum err fleet_widen(struct fleet *fleet, struct share share)
+void fleet_cover_paths(struct fleet *fleet)
 {
-    enum err err = raise_rank(fleet, share);
-
-    for (struct fleet_group group = {0}; err == ERR_OK && fleet_next_group(fleet, &group);) {
+    for (struct fleet_group group = {0};
+         fleet->batches.room != 0 && fleet_next_group(fleet, &group);) {
         bool needs_host = fleet_is_concerned(fleet, group.row) && !fleet_is_above(fleet, group.row);
-        const struct fleet_host *host = needs_host ? choose_extra_rank(&group) : NULL;
+        const struct fleet_host *host = needs_host ? choose_extra_rank(fleet, &group) : NULL;
         if (host != NULL) {
             (void)fleet_admit_host(fleet, host);
         }
     }
-    return err;
 }
 
 bool fleet_admit_host(struct fleet *fleet, const struct fleet_host *host)
@@ -118,6 +105,7 @@ bool fleet_admit_host(struct fleet *fleet, const struct fleet_host *host)
     if (reach->extra_rank_count == STAGE_EXTRA_RANKS_MAX) {
         return false;
     }
+    fleet->batches.room--;
     reach->extra_ranks[reach->extra_rank_count++] = host->report->rank;
     admit(fleet, host->report->rank, host->report->rank);
     return true;

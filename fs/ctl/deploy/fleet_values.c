@@ -153,12 +153,11 @@ enum err fleet_cover_lines(struct fleet *fleet)
 {
     enum err err = ERR_OK;
 
-    fleet->additions.count = 0;
     for (size_t i = 0; err == ERR_OK && i < PLANT(CANARY_PASSES_ANY_VALUE, 0, fleet->lines.count);
          i++) {
         const struct fleet_line *line = &fleet->lines.items[i];
         const struct fleet_host *host = find_better_host(fleet, line);
-        if (host != NULL) {
+        if (host != NULL && fleet->batches.room != 0) {
             const struct fleet_addition addition = {
                 .line = line, .host = fleet_admit_host(fleet, host) ? host : NULL};
             err = ARRAY_APPEND(&fleet->additions, addition);

@@ -27,6 +27,7 @@ struct deploy_policy {
     struct buffer canaries; /* patterns as in a RolloutOp; empty: none */
     size_t share_count;
     struct share shares[SHARES_MAX]; /* the stages between the canaries and the rest */
+    struct share batch;              /* the hosts that move at a time; 0: a whole stage */
     struct share tolerance;
     struct share required;
     uint64_t bake_ms;
@@ -53,8 +54,11 @@ enum deploy_result policy_check_hosts(const struct deploy_policy *policy,
 /* Returns a pattern of the canaries that matches no online host, or an empty text. */
 ProtobufCBinaryData policy_missing_canary(const struct fleet *fleet);
 
-/* Widens fleet->reach to this stage. Fails with ERR_MEMORY. */
+/* Returns the size of a batch for the last look, or 0 without that option. */
+uint32_t policy_batch(const struct deploy_policy *policy, const struct fleet *fleet);
+
+/* Widens fleet->reach to this stage, or by its next batch. Fails with ERR_MEMORY. */
 enum err policy_widen(const struct deploy_policy *policy, uint32_t stage, struct fleet *fleet);
 
-/* For a dry run, after fleet_survey: sets fleet_host.planned_stage, as if all watched paths changed. */
+/* For a dry run, after fleet_survey: sets fleet_host.planned_stage and planned_batch, as if all watched paths changed. */
 enum err policy_plan(const struct deploy_policy *policy, struct fleet *fleet);

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See deploy_stop.h.
+ */
+#include "fs/ctl/deploy/deploy_stop.h"
+
+/* Prints each use of the option in this deploy. */
+static void print_option(const struct deploy *deploy, const struct ctl_option *option)
+{
+    const struct ctl *ctl = deploy->ctl;
+    const char *values[CTL_LIST_MAX + 1];
+    size_t count = ctl_values(ctl, option->letter, values);
+
+    if (option->letter == MOMENT_AT) { /* An age such as 2h will mean another version later. */
+        (void)fprintf(stderr, " --at %" PRIu64, deploy->options->moment.zxid);
+        return;
+    }
+    if (count == 0) {
+        values[count++] = ctl->value[(int)option->letter];
+    }
+    for (size_t i = 0; i < count; i++) {
+        (void)fprintf(stderr, " --%s", option->long_name);
+        if (option->has_value) {
+            rollout_print_argument(stderr, ctl_quote(values[i]));
+        }
+    }
+}
+
+static void print_own_command(const struct deploy *deploy)
+{
+    const struct ctl *ctl = deploy->ctl;
+
+    (void)fputs("    quorumctl deploy", stderr);
+    for (const struct ctl_option *option = ctl->command->options; option->letter != 0; option++) {
+        if (ctl->given[(int)option->letter]) {
+            print_option(deploy, option);
+        }
+    }
+    for (int i = 0; i < ctl->argc; i++) {
+        rollout_print_argument(stderr, ctl_quote(ctl->argv[i]));
+    }
+    (void)fputc('\n', stderr);
+}
+
+bool deploy_has_stopped(const struct deploy *deploy)
+{
+    const struct machine *machine = &deploy->machine;
+    bool may_have_committed = machine->sent_result != DEPLOY_FAILED;
+
+    return machine->lock_zxid != 0 && machine->fleet.batches.size != 0 && machine->is_untested &&
+           !may_have_committed;
+}
+
+void deploy_print_stop(const struct deploy *deploy)
+{
+    const struct machine *machine = &deploy->machine;
+    uint64_t pending = machine->fleet.counts[STANDING_PENDING];
+
+    if (machine->contact_ms + MACHINE_CONTACT_MS > machine->now_ms) {
+        rollout_print_versions(deploy->ctl, deploy->json);
+    }
+    if (deploy->json == NULL && pending != 0) {
+        (void)printf("%" PRIu64 " %s still be applying zxid %" PRIu64 ".\n", pending,
+                     pending == 1 ? "host may" : "hosts may", machine->fleet.change.zxid);
+    }
+    (void)fflush(stdout);
+    (void)fprintf(stderr,
+                  "quorumctl: deploy %s: stopped; healthy hosts keep what they run, and its pin "
+                  "holds back all later changes. To go on:\n",
+                  ESCAPED(deploy->ctl->path));
+    print_own_command(deploy);
+    if (machine->policy->aborts) {
+        (void)fputs("If the pinned version no longer works, deploy one that does:\n    quorumctl "
+                    "deploy DIR",
+                    stderr);
+        rollout_print_argument(stderr, ESCAPED(deploy->ctl->path));
+        (void)fputc('\n', stderr);
+    } else {
+        (void)fputs("To go back, also in batches:\n", stderr);
+        rollout_print_abort(stderr, WIRE(Rollout, rollout, .only_path = deploy_path(deploy)));
+    }
+}

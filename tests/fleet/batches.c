@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The rules and the scenarios of deploys with batches (docs/reference/deploys.md, "Batches"). That page names each
+ * case that the rules exempt.
+ */
+#include "server/tree/rollout/pin.h"
+#include "tests/fleet/world.h"
+
+#define HOSTS_MIN 6u
+/* An agent of 0.8.0 acts on its last report, which is as old as a probe. */
+#define VERDICT_MS SECONDS(5)
+
+/* ---- the rules ---- */
+
+/* Returns the last deploy that has admitted hosts, or NULL. */
+static const struct job *last_mover(void)
+{
+    const struct job *last = NULL;
+
+    for (const struct job *job = world.jobs; job < world.jobs + world.job_count; job++) {
+        if (job->machine.fleet.batches.number != 0 &&
+            (last == NULL || job->locked_ms >= last->locked_ms)) {
+            last = job;
+        }
+    }
+    return last;
+}
+
+/* True if the host has joined the first batch for a path or a value, and no other batch has followed. */
+static bool is_added(const struct job *job, const struct host *host)
+{
+    uint64_t rank = pin_rank(name_of((const uint8_t *)host->name, strlen(host->name)));
+    struct fleet_reach added = job->first_batch;
+
+    added.rank = 0;
+    added.is_all = false;
+    return job->machine.fleet.batches.number == 1 && fleet_reach_has(&added, rank);
+}
+
+/* True if the host was healthy and online when it chose its version. One that boots or returns catches up at once. */
+static bool was_serving(const struct host *host)
+{
+    uint64_t back_ms = MAX(host->disturbed_ms, host->link.back_ms);
+
+    return !host->is_stopped && host->agent.host.before == VERDICT_HEALTHY &&
+           host->sick_ms + VERDICT_MS < host->fetched_ms && back_ms < host->settled_ms;
+}
+
+static bool counts(const struct host *host)
+{
+    return host->is_up && host->action.kind == AGENT_DO_RELOAD && host->is_counted &&
+           was_serving(host);
+}
+
+void batches_check_restart(struct host *host)
+{
+    const struct job *job = last_mover();
+    const struct agent *agent = &host->agent;
+    uint64_t count = 0;
+
+    if (world.batch == 0 || job == NULL || world.was_edited) {
+        return;
+    }
+    /* An agent older than 0.8.0 does not say that it is busy. The host's own rollback restarts a failed service. */
+    host->is_counted = !host->is_old && !is_added(job, host) && agent->state == AGENT_RELOADING;
+    expect(!counts(host) || agent->round.version.zxid >= agent->report.running_zxid,
+           "9: a healthy host does not return to the pinned version by itself");
+    for (const struct host *other = world.hosts; other < world.hosts + world.host_count; other++) {
+        if (counts(other)) {
+            trace("%s is restarting", other->name);
+            count++;
+        }
+    }
+    expect(count <= world.batch, "8: no more healthy hosts restart at once than a batch has");
+}
+
+void batches_check_end(void)
+{
+    for (const struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
+        uint64_t pinned_zxid = world.batch != 0 && host->is_up ? ensemble_pinned_zxid(host) : 0;
+        const struct version *pinned = ensemble_files(pinned_zxid)->versions[host->path];
+        if (pinned_zxid != 0 && !host->loaded->is_kept &&
+            host_effect(host, pinned) == EFFECT_NONE) {
+            expect(host_effect(host, host->loaded) != EFFECT_SICKENS || host->is_stopped,
+                   "10: an unhealthy host returns to the pinned version by itself");
+        }
+    }
+}
+
+/* ---- the scenarios ---- */
+
+static size_t count_hosts_on(const struct version *version)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < world.host_count; i++) {
+        count += world.hosts[i].loaded == version;
+    }
+    return count;
+}
+
+static struct job *start(struct deploy_policy policy, enum effect effect)
+{
+    return job_start(policy, NULL, (struct version){.effect = effect},
+                     policy.aborts ? 0 : ALL_PATHS);
+}
+
+static struct job *start_batches(enum effect effect)
+{
+    return start((struct deploy_policy){.batch.value = world.batch}, effect);
+}
+
+/* Cancels a good deploy at some point after its second batch. Returns its version. */
+static const struct version *cancel_deploy(void)
+{
+    struct job *job = start_batches(EFFECT_NONE);
+
+    while (job->machine.fleet.batches.number < 3 && job->state <= JOB_RUNNING) {
+        run_for(TICK_MS);
+    }
+    run_for(dice(0, world.restart_ms / 2));
+    if (one_in(2)) {
+        job_kill(job);
+    } else {
+        job->is_interrupted = true;
+    }
+    return job->versions[0];
+}
+
+/* Returns a host that a cancelled deploy has left on its version. */
+static struct host *leave_host_ahead(void)
+{
+    const struct version *version = cancel_deploy();
+    struct host *host = world.hosts;
+
+    run_for(SECONDS(90));
+    while (host->loaded != version && host + 1 < world.hosts + world.host_count) {
+        host++;
+    }
+    return host;
+}
+
+static bool the_next_deploy_inherits_the_batch_and_restarts_each_host_once(void)
+{
+    (void)cancel_deploy();
+    struct job *job = start((struct deploy_policy){.aborts = false}, EFFECT_NONE);
+    bool holds = run_to_end(job) == DEPLOY_DONE;
+
+    for (size_t i = 0; i < world.host_count; i++) {
+        holds = holds && world.hosts[i].reloads <= 2;
+    }
+    return holds && count_hosts_on(job->versions[0]) == world.host_count;
+}
+
+static bool an_abort_goes_back_in_batches_even_after_a_killed_one(void)
+{
+    (void)cancel_deploy();
+    struct job *killed = start((struct deploy_policy){.aborts = true}, EFFECT_NONE);
+    run_for(dice(0, 2 * world.restart_ms));
+    job_kill(killed);
+    return run_to_end(start((struct deploy_policy){.aborts = true}, EFFECT_NONE)) == DEPLOY_DONE &&
+           count_hosts_on(world.versions) == world.host_count &&
+           ensemble_pinned_zxid(world.hosts) == 0;
+}
+
+static bool an_abort_stops_at_the_first_batch_that_it_breaks(void)
+{
+    const struct version *version = leave_host_ahead()->loaded;
+    size_t moved = count_hosts_on(version);
+
+    world.versions[0].effect = EFFECT_SICKENS;
+    bool holds =
+        run_to_end(start((struct deploy_policy){.aborts = true}, EFFECT_NONE)) == DEPLOY_REFUSED;
+    run_for(SECONDS(60));
+    return holds && count_hosts_on(version) == moved - world.batch;
+}
+
+static bool only_an_unhealthy_host_leaves_its_version(void)
+{
+    struct host *host = leave_host_ahead();
+    const struct version *version = host->loaded;
+    size_t moved = count_hosts_on(version);
+
+    host->obeys_replicas = !one_in(3);
+    host->agent.host.is_held = !host->obeys_replicas;
+    host->sick_until_ms = world.now_ms + SECONDS(15);
+    run_for(SECONDS(90));
+    return host->loaded == world.versions && count_hosts_on(version) == moved - 1;
+}
+
+static bool a_held_host_outlasts_a_stop_and_a_slow_boot_but_a_new_one_is_pinned(void)
+{
+    struct host *host = leave_host_ahead();
+    const struct version *version = host->loaded;
+
+    host->is_stopped = true;
+    run_for(SECONDS(20));
+    host->is_stopped = false;
+    host->obeys_replicas = false;
+    host_stop(host, /* is_clean */ one_in(2), world.now_ms + dice(TICK_MS, SECONDS(20)));
+    host->sick_until_ms = host->wake_ms + SECONDS(9);
+    run_for(SECONDS(60));
+    /* Without a new start of the unit, only the agent's own start tells that the service may still need time. */
+    host_stop(host, /* is_clean */ true, world.now_ms);
+    run_for(TICK_MS);
+    host->started_ms = host->ready_ms = 0;
+    host->sick_until_ms = world.now_ms + SECONDS(9);
+    const struct host *new = host_add(0);
+    run_for(SECONDS(90));
+    return host->loaded == version && version != world.versions && new->loaded == world.versions;
+}
+
+static bool a_failed_first_batch_rolls_back_unless_a_host_is_ahead(void)
+{
+    bool holds = run_to_end(start_batches(EFFECT_SICKENS)) == DEPLOY_REFUSED &&
+                 ensemble_pinned_zxid(world.hosts) == 0 &&
+                 ensemble_files(0)->versions[0] == world.versions;
+    run_for(SECONDS(60));
+    const struct version *version = leave_host_ahead()->loaded;
+    size_t moved = count_hosts_on(version);
+
+    holds = holds && run_to_end(start_batches(EFFECT_FAILS_CHECK)) == DEPLOY_REFUSED;
+    run_for(SECONDS(60));
+    return holds && ensemble_pinned_zxid(world.hosts) != 0 && count_hosts_on(version) == moved;
+}
+
+static bool bakes_follow_stages_and_no_tolerance_hurries_a_batch(void)
+{
+    const struct deploy_policy policy = {.batch.value = world.batch,
+                                         .share_count = 1,
+                                         .shares = {{true, SHARE_WHOLE / 2}},
+                                         .tolerance = {true, SHARE_WHOLE},
+                                         .bake_ms = SECONDS(10)};
+    struct job *job = start(policy, EFFECT_NONE);
+
+    return run_to_end(job) == DEPLOY_DONE && job->stages_passed == 2 &&
+           count_hosts_on(job->versions[0]) == world.host_count;
+}
+
+static const struct scenario scenarios[] = {
+    SCENARIO(the_next_deploy_inherits_the_batch_and_restarts_each_host_once),
+    SCENARIO(an_abort_goes_back_in_batches_even_after_a_killed_one),
+    SCENARIO(an_abort_stops_at_the_first_batch_that_it_breaks),
+    SCENARIO(only_an_unhealthy_host_leaves_its_version),
+    SCENARIO(a_held_host_outlasts_a_stop_and_a_slow_boot_but_a_new_one_is_pinned),
+    SCENARIO(a_failed_first_batch_rolls_back_unless_a_host_is_ahead),
+    SCENARIO(bakes_follow_stages_and_no_tolerance_hurries_a_batch),
+};
+
+void batches_run_scenario(uint64_t number, size_t host_count)
+{
+    const struct scenario *scenario = &scenarios[number % (sizeof scenarios / sizeof scenarios[0])];
+
+    world_open(MAX(host_count, HOSTS_MIN), /* path_count */ 1);
+    for (size_t i = 0; i < world.host_count; i++) {
+        world.hosts[i].is_old = false;
+    }
+    world.restart_ms = SECONDS(one_in(3) ? 40 : 8);
+    expect(scenario->holds(), scenario->name);
+}
