@@ -25,4 +25,5 @@ tests/bats.bash -f 'previous release' tests/cluster/chores.bats
 tests/bats.bash -f 'overlapping deploys' tests/cluster/deploy.bats
 tests/bats.bash -f 'agent of 0.7.0' tests/cluster/secrets.bats
 tests/bats.bash tests/cluster/rollback_units.bats
+tests/bats.bash tests/cluster/batch_units.bats
 OTHER_QUORUMFS=$OLD_BIN/quorumfs tests/bats.bash tests/mount/recover.bats

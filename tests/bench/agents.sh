@@ -3,11 +3,15 @@
 #
 # `tests/bench/agents.sh [HOSTS [FILES]]` measures the CPU time that the three replicas spend on a fleet of agents, each of
 # which lists its version after each change. The hosts are simulated in one process (bench_rollout.c). Part of `make bench`.
+# Without arguments it measures 100 and 1,000 hosts.
 set -eu
 
 cd "$(dirname "$0")/../.."
 . tests/lib/figures.bash
 LOAD=$QUORUMFS_TESTS/bench/bench_rollout
+if [ $# = 0 ]; then
+    tests/bench/agents.sh 100
+fi
 HOSTS=${1:-1000}
 FILES=${2:-1000}
 
@@ -37,6 +41,22 @@ start_hosts()
 }
 
 deploy() { ctl 1 --timeout 600 deploy -w 600 --canary web1 --stages 5%,25% "$T/main" /config/main 2>"$T/deploy.log"; }
+
+# The end of a pin wakes all hosts once more. That work must not count for the next job.
+await_quiet()
+{
+    local last='' now
+    while now=$(ctl 1 --json rollout status --long /config | jq '[.hosts[].zxid] | add') && [ "$now" != "$last" ]; do
+        last=$now
+        sleep 3 # poll
+    done
+}
+
+deploy_in_batches()
+{
+    ctl 1 --timeout 600 deploy -w 600 --batch "$1" "$T/main" /config/main 2>"$T/deploy.log"
+    await_quiet
+}
 
 # The sick hosts refuse this change, in a stage that depends on the ranks of their names.
 deploy_and_roll_back()
@@ -75,5 +95,13 @@ write_files 1 third
 measure 'a deploy of one changed file in four stages' deploy
 write_files "$FILES" fourth
 measure 'the same with all files changed' deploy
-write_files "$FILES" sick
-measure 'a deploy of all files that fails, and its rollback' deploy_and_roll_back
+if [ "$HOSTS" -ge 200 ]; then # A smaller fleet has no sick host.
+    write_files "$FILES" sick
+    measure 'a deploy of all files that fails, and its rollback' deploy_and_roll_back
+    write_files "$FILES" fourth
+fi
+await_quiet
+for batch in 10% 10; do
+    write_files 1 "batch $batch"
+    measure "one changed file with --batch $batch, until all are quiet" deploy_in_batches "$batch"
+done

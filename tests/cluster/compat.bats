@@ -21,7 +21,7 @@ start_on_level()
     mount_tree a 1
     dump_tree "${@:2}" >"$T/found"
     xz -dc "$old/level$1.listing.xz" | diff - "$T/found"
-    wait_for 20 has_level 1 20
+    wait_for 20 has_level 1 21
 }
 
 @test "a data folder of feature level 4 is served with all that was stored in it" {
@@ -138,6 +138,17 @@ serves_all()
     gives '[.hosts[].host] == ["hung"] and .paths[0].pin.deployer != null' ctl 1 --json rollout status --long /returning
 }
 
+@test "a data folder of feature level 21 is served with a pin that holds a host, and with the cause of that stop" {
+    serves_all 21
+    gives '.paths[0].pin | .batch == 1 and .abandoned' ctl 1 --json rollout status /batches
+    prints '*note: second*stopped: the check failed on stays in stage 2/2, batch 2' ctl 1 log /batches
+    for name in moved stays; do
+        in_background quorumctl --server "$(servers)" watch --name $name --install "$T/$name" /batches/conf
+    done
+    wait_for 20 grep -x v2 "$T/moved"
+    wait_for 20 grep -x v1 "$T/stays"
+}
+
 # `make test` runs only the next test.
 # bats file_tags=
 
@@ -154,6 +165,14 @@ serves_all()
     prints '*deploy text 1*deploy text 2*' ctl 1 log --all /past
     echo 'address = here' | install -m 600 /dev/stdin "$T/values"
     prints '*/etc/conf; mode 640*' ctl 1 watch --name db3 --values "$T/values" --install "$T/etc" --dry-run /past/vault
+    ctl 1 verify
+}
+
+@test "a data folder that release 0.8.0 has written is served with all that was stored in it" {
+    serves_all 20-release
+    gives '.paths[0].failed_deploy.undo_zxid == 798' ctl 1 --json rollout status /past/shop
+    gives '.hosts[0] | .failed_step == "check" and .output == "says no"' ctl 1 --json rollout status --long /past/strict
+    gives '(.paths[0].pin | .zxid == 1021 and .batch == null) and (.hosts | length) == 67' ctl 1 --json rollout status --long /past/wide
     ctl 1 verify
 }
 

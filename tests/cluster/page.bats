@@ -84,6 +84,33 @@ tree_has() { curl -sfG --data-urlencode "path=$1" "http://${HTTP[1]}/tree" | is_
         quorumctl --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/ci.key" deploy --canary web1 "$T/nginx" /config/nginx 3>&- 8>&-
 }
 
+@test "the page shows batches, which commit runs where and unhealthy hosts, and a click leads to its path" {
+    give_http_ports 1
+    start_ensemble 1
+    wait_for 20 has_level 1 21
+    ctl 1 history --create /config
+    umask 022
+    mkdir -p "$T/app" "$T/db/closed"
+    chmod 700 "$T/db/closed"
+    echo v1 | tee "$T/app/conf" "$T/db/closed/conf"
+    ctl 1 deploy --no-hosts -m '3f2a1bc raise the limit of connections' "$T/app" /config/app
+    ctl 1 deploy --no-hosts "$T/db" /config/db
+    echo v2 | tee "$T/app/conf" "$T/db/closed/conf"
+    ctl 1 deploy --no-hosts -m sesame "$T/db" /config/db
+    for i in {1..5}; do
+        start_ctl 1 watch -r --name "web$i" --exec "while [ $i -gt 2 -a -e '$T/slow' ]; do sleep 0.1; done" /config/app
+    done
+    start_ctl 1 watch -r --name db1 --exec true --health "test ! -e '$T/slow'" --health-interval 500ms /config/db
+    ctl 1 rollout wait -w 60 -n 5 /config/app
+    ctl 1 rollout wait -w 60 -n 1 /config/db
+    touch "$T/slow"
+    start_ctl 1 deploy --canary web1,web2 --batch 1 -m "9c0de41 $HTML" "$T/app" /config/app
+    timeout 400 python3 -B tests/cluster/page_batches.py "http://${HTTP[1]}/" "$T" $! 3>&- 8>&-
+    rm "$T/slow"
+    curl -sf "http://${HTTP[1]}/metrics" | grep 'deploy_abandoned{.*/config/app.*} 1$'
+    not grep sesame <(curl -sf "http://${HTTP[1]}/"{status,histories})
+}
+
 @test "the page gets no writer, earlier version or size that is not public" {
     give_http_ports 1
     start_ensemble 1

@@ -21,6 +21,7 @@ struct watcher {
     uint64_t reading_zxid;
     uint64_t pinned_zxid;
     uint64_t running_zxid;
+    bool is_busy; /* it has said so in this round */
     enum {
         WATCHER_NEW,
         WATCHER_BEGUN,
@@ -37,6 +38,7 @@ static void on_reported(void *arg, enum err err, const Wire__Answer *answer)
     (void)answer;
     load_check(err);
     load_watchers.reports++;
+    watcher->is_busy = false;
     load_watchers.ready += watcher->state == WATCHER_READY ? 0 : 1;
     watcher->state = WATCHER_READY;
     client_watch_more(watcher->watch);
@@ -93,11 +95,46 @@ static void read_page(struct watcher *watcher, uint64_t cookie)
               watcher);
 }
 
+static void reload(struct watcher *watcher);
+
+static void on_synced(void *arg, enum err err, const Wire__Answer *answer)
+{
+    (void)answer;
+    load_check(err);
+    reload(arg);
+}
+
+static void on_announced(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct watcher *watcher = arg;
+
+    (void)answer;
+    load_check(err);
+    load_call(watcher->client, REQUEST_SYNC(), on_synced, watcher);
+}
+
+/* In a batch, an agent first says that it is busy, and asks again. */
+static void announce(struct watcher *watcher)
+{
+    Wire__ReportOp *report =
+        WIRE(ReportOp, report_op, .at = AT_WATCHED, .zxid = watcher->running_zxid,
+             .host = wire_text(watcher->how.host), .running_zxid = watcher->running_zxid,
+             .kind = WIRE__AGENT_KIND__AGENT_KIND_RENDERS, .is_busy = true);
+
+    watcher->is_busy = true;
+    load_call(watcher->client, REQUEST_OP(REPORT, report, report), on_announced, watcher);
+}
+
 static void on_allowed(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct watcher *watcher = arg;
 
     load_check(err);
+    if (answer->n_rollouts != 0 && answer->rollouts[0]->batch != 0 && answer->allowed_zxid == 0 &&
+        !watcher->is_busy) {
+        announce(watcher);
+        return;
+    }
     watcher->pinned_zxid = answer->allowed_zxid;
     watcher->reading_zxid = answer->allowed_zxid != 0 ? answer->allowed_zxid : answer->zxid;
     if (watcher->how.lists) {

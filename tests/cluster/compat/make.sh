@@ -115,6 +115,21 @@ refuse_change()
     wait_for 20 rollout_shows /refused '.hosts[0].failed_step == "check"'
 }
 
+# Leaves the pin of a deploy with batches, which holds one host at its change, and the cause of its stop.
+stop_batches()
+{
+    local name
+    ctl 1 history --create --keep 3650d /batches
+    ctl 1 create /batches/conf v1
+    for name in moved stays; do
+        in_background "$QUORUMFS_BIN/quorumctl" --server "$(servers)" watch --name $name --exec true \
+            --check "[ $name = moved ] || grep v1 \"\$QUORUMFS_FILE\"" /batches/conf
+    done
+    wait_for 20 ctl 1 rollout status --hosts 2 /batches
+    echo v2 >"$T/conf"
+    ctl 1 deploy --batch 1 --canary moved --message second "$T/conf" /batches/conf || [ $? = 3 ]
+}
+
 # rollout_shows PATH FILTER
 rollout_shows() { { ctl 1 --json rollout status "$1" || true; } | jq -en "input | $2"; }
 
@@ -154,6 +169,7 @@ deploy v2 >/dev/null
 ctl 1 rollout only 'web1,db?' /past >/dev/null
 deploy_secrets >/dev/null
 refuse_change >/dev/null
+stop_batches >/dev/null
 begin_rollback >/dev/null
 change_files
 sync "$T/a"

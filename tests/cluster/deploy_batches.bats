@@ -1,0 +1,182 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck disable=SC2016,SC2030,SC2031,SC2034 # commands for other shells; each test has its own DEPLOY
+#
+# deploy --batch with real agents (docs/reference/deploys.md, "Batches"). tests/fleet checks the decisions.
+
+load ../lib/deploy
+
+# serve NAME [PATH [OPTION...]]: starts a host that appends each new state to $T/NAME, and its restarts to $T/downs. A restart
+# lasts while $T/NAME.slow exists. The host is unhealthy while $T/NAME.sick does, and its check refuses "not-NAME".
+serve()
+{
+    declare -gA AGENTS
+    in_background env H="$T/$1" quorumctl --server "unix:$T/1/sock" watch -d 0 --name "$1" --state "$T/$1.state" \
+        --install "$T/$1.etc" --permissions host --health-interval 500ms --health 'test ! -e "$H.sick"' \
+        --check '! grep "not-$QUORUMFS_HOST" "$QUORUMFS_DIR/conf"' "${2:-/config/app}" "${@:3}" \
+        --exec 'tail -n 1 "$H" | cmp -s - "$H.etc/conf" && exit; echo 1 >>"${H%/*}/downs"; cat "$H.etc/conf" >>"$H"
+            while [ -e "$H.slow" ]; do sleep 0.05; done; echo -1 >>"${H%/*}/downs"' >>"$T/$1.log" 2>&1
+    AGENTS[$1]=$!
+}
+
+# three_hosts [PATH]: sets FIRST, SECOND and THIRD to the hosts in the order of their batches.
+three_hosts()
+{
+    serve web1 "$@" && serve web2 "$@" && serve web3 "$@"
+    q rollout wait -w 20 -n 3 /config/app
+    read -r FIRST SECOND THIRD < <(q --json deploy -n --batch 1 "$T/new" /config/app | jq -r '.hosts | sort_by(.batch)[].host' | xargs)
+    : >"$T/downs"
+}
+
+one_at_a_time() { prints 1 awk '{ down += $1; if (down > most) most = down } END { print most }' "$T/downs"; }
+status_gives() { gives "$1" q --json rollout status --long /config/app; }
+host_has() { status_gives ".hosts[] | select(.host == \"$1\") | $2"; }
+leave_two_ahead() { three_hosts && fails 3 '*stopped*' deploy "not-$THIRD" --batch 1; }
+
+@test "a failure after the first batch leaves healthy hosts alone, says what runs where, and the next deploy inherits the batch" {
+    three_hosts
+    fails 3 "*2 hosts run zxid *: it's new*1 host runs zxid*To go on:
+    quorumctl deploy --batch 30% --message 'it'*''s new' $T/new /config/app
+To go back*deploy --abort /config/app*" deploy "not-$THIRD" --batch 30% -m "it's new"
+    prints "*note: it's new*stopped: the check failed on $THIRD in stage 1/1, batch 3" q log /config/app
+    fails 4 "*batches of 1*has not finished*2 hosts run zxid * UTC): it's new*" q rollout status /config/app
+    has_logged 1 'event=deploy_stage .* batch=1 batch_number=3'
+    prints "*$THIRD watches /config/app, in batch 3*3 batches, 1 at a time*" deploy v3 --dry-run
+    gives '.result == "done" and .batch == 1 and .batches == 3 and (.stopped | not)' deploy v3 --json
+    installed "$FIRST" v1 "not-$THIRD" v3
+    installed "$THIRD" v1 v3
+    one_at_a_time
+    is_unpinned
+}
+
+# bats file_tags=large
+
+@test "the JSON tells a rollback of the first batch from a stop, and the status names the restored commit" {
+    three_hosts
+    deploy v2 -m $'good\e[2J'
+    gives '.result == "refused" and .undo.result == "done" and (.stopped or .pinned | not)' deploy "not-$FIRST" --batch 1 --json
+    prints '*3 hosts run zxid *, a rollback to zxid *: good*x1b*' q rollout status /config/app
+    gives '.result == "refused" and .stopped and .pinned and .undo == null and [.versions[].hosts] == [1, 2]' \
+        deploy "not-$SECOND" --batch 1 --json
+    gives '.stopped and .batches == 1' deploy "not-$FIRST" --json
+    gives '.result == "done" and .undo.result == "done" and (.pinned | not)' q --json deploy --abort /config/app
+    installed "$FIRST" v1 v2 "not-$SECOND" v2
+}
+
+@test "an abort waits for the restart of a killed deploy, and takes back the files of each stopped one" {
+    three_hosts
+    stall "$FIRST" v2 --batch 1
+    kill -TERM "$DEPLOY"
+    ends_with 143 v2 '*1 host may still be applying*stopped*'
+    rm "$T/$FIRST.slow"
+    echo more >"$T/new/other"
+    gives .stopped deploy "not-$SECOND" --json
+    stall "$SECOND" v3
+    kill -KILL "$DEPLOY"
+    start_ctl 1 deploy --abort /config/app >"$T/abort.log" 2>&1
+    DEPLOY=$!
+    wait_for 20 grep 'still applying an earlier change' "$T/abort.log"
+    sleep 4 # duration: longer than the shortest wait
+    rm "$T/$SECOND.slow"
+    ends_with 0 abort '*batch 3*Rolled back*3 hosts run*'
+    installed "$FIRST" v1 v2 "not-$SECOND" v3 v1
+    prints conf q ls /config/app
+    one_at_a_time
+}
+
+@test "an abort with its own batch holds the hosts of a running deploy that has none" {
+    three_hosts
+    start_deploy v2 --bake 10m
+    wait_for 20 status_gives '.paths[0].pin.baking'
+    : >"$T/downs"
+    gives '.result == "done" and .batches == 3' q --json deploy --abort --batch 1 /config/app
+    one_at_a_time
+}
+
+@test "a held host outlasts a slow start, an unhealthy one goes back, and a new one gets the pinned version" {
+    leave_two_ahead
+    end_process "${AGENTS[$FIRST]}"
+    touch "$T/$FIRST.sick"
+    serve "$FIRST" /config/app --retry 10m
+    wait_for 20 host_has "$FIRST" '.health == "unhealthy"'
+    touch "$T/$SECOND.sick"
+    serve web4
+    wait_for 20 installed "$SECOND" v1 "not-$THIRD" v1
+    wait_for 20 installed web4 v1
+    rm "$T/$FIRST.sick"
+    wait_for 20 host_has "$FIRST" '.health == "well"'
+    installed "$FIRST" v1 "not-$THIRD"
+}
+
+@test "a held host keeps a version that the history has dropped, also through a reboot" {
+    leave_two_ahead
+    q set /config/app/conf edited
+    q history --keep 1s /config
+    wait_for 60 status_gives '[.versions[].zxid] == [null]'
+    end_process "${AGENTS[$FIRST]}"
+    serve "$FIRST"
+    wait_for 20 grep 'keeps its files' "$T/$FIRST.log"
+    q history --keep 1d /config
+    fails 1 '*no longer has the pinned version*' q deploy --abort /config/app
+    deploy v3
+    installed "$FIRST" v1 "not-$THIRD" v3
+    one_at_a_time
+}
+
+@test "hosts behind a switched link are held, and a repeated abort still moves them one at a time" {
+    mkdir "$T/new/a" "$T/new/b"
+    echo v1 >"$T/new/a/conf"
+    ln -s a "$T/new/current"
+    deploy v1 --no-hosts
+    three_hosts /config/app/current
+    echo "not-$THIRD" >"$T/new/b/conf"
+    ln -sfn b "$T/new/current"
+    fails 3 '*stopped*' deploy v1 --batch 1
+    touch "$T/$FIRST.slow"
+    start_ctl 1 deploy --abort /config/app
+    wait_for 20 installed "$FIRST" v1 "not-$THIRD" v1
+    kill -KILL $!
+    installed "$SECOND" v1 "not-$THIRD"
+    rm "$T/$FIRST.slow"
+    q deploy --abort /config/app
+    installed "$SECOND" v1 "not-$THIRD" v1
+    one_at_a_time
+}
+
+@test "a key for one directory sees neither the note nor the cause of another key's deploy" {
+    three_hosts
+    fails 3 '*sesame*' deploy "not-$THIRD" --batch 1 -m sesame
+    q key add other --path /config/app --output "$T/other.key"
+    other() { quorumctl --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/other.key" --json "$@" /config/app; }
+    gives '.versions[0] | .hosts == 2 and .note == null and .stop_cause == null' other rollout status
+    gives '.changes[-1] | .note == null and .stop_cause == null' other log
+}
+
+@test "a batch needs a number of hosts" {
+    for size in 0 0% -1 101% 1.5 1,2 ''; do
+        fails 2 '*--batch needs a number*' deploy v2 --batch "$size"
+    done
+}
+
+# The second signal must be handled within a second of the first.
+# bats test_tags=timed
+@test "two signals within a second count as one, and a later one as another" {
+    three_hosts
+    stall "$THIRD" v2 --stages 1,2
+    kill -HUP "$DEPLOY"
+    sleep 0.1 # duration: the pause between the signals of timeout(1) on a busy machine
+    kill -TERM "$DEPLOY"
+    sleep 2 # duration: longer than that second
+    installed "$FIRST" v1 v2
+    kill -TERM "$DEPLOY"
+    ends_with 143 v2 '*It is unknown whether all hosts have rolled back*'
+}
+
+@test "a deploy warns of a secret named host once a template uses it" {
+    echo '{{ password }}' >"$T/new/login.qtmpl"
+    run -0 deploy v2 --no-hosts --secrets - <<<'{"password": "sesame", "host": "db.example.org"}'
+    [[ $output != *warning* ]]
+    echo '{{ host }}' >>"$T/new/login.qtmpl"
+    fails 0 "*warning: the secret 'host' of .qsecrets replaces*" deploy v2 --no-hosts
+    [[ $output != *example* ]]
+}
