@@ -48,7 +48,7 @@
  *     deploy_context                                 struct deploy
  *
  * Below the driver, machine.h, rollback_steps.h, policy.h, fleet.h and share.h make the decisions, in that order. They
- * do no I/O.
+ * are in fs/ctl/fleet, and do no I/O.
  */
 #pragma once
 

@@ -4,7 +4,7 @@
  *
  * Invariant: each step admits only hosts that the one before has admitted.
  */
-#include "fs/ctl/deploy/rollback_steps.h"
+#include "fs/ctl/fleet/rollback_steps.h"
 
 #include <stdlib.h>
 #include <sys/param.h>

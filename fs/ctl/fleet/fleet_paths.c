@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "common/node/path.h"
-#include "fs/ctl/deploy/fleet.h"
+#include "fs/ctl/fleet/fleet.h"
 
 /* A host has joined the path, or has left a vacancy there. */
 struct turnover {

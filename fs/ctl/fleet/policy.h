@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "fs/ctl/deploy/fleet.h"
+#include "fs/ctl/fleet/fleet.h"
 
 /* The results after DEPLOY_PARTIAL are failures. */
 enum deploy_result {

@@ -13,7 +13,7 @@
 #include <sys/param.h>
 
 #include "common/base/plant.h"
-#include "fs/ctl/deploy/fleet.h"
+#include "fs/ctl/fleet/fleet.h"
 
 /* ---- the lines ---- */
 

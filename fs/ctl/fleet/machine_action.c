@@ -2,7 +2,7 @@
  *
  * See machine_action.h.
  */
-#include "fs/ctl/deploy/machine_action.h"
+#include "fs/ctl/fleet/machine_action.h"
 
 #include "common/base/plant.h"
 #include "fs/ctl/rollout/rollout.h"

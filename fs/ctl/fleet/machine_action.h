@@ -5,7 +5,7 @@
 #pragma once
 
 #include "common/base/version.h"
-#include "fs/ctl/deploy/machine.h"
+#include "fs/ctl/fleet/machine.h"
 
 /* True from the last batch of the last stage on. */
 static inline bool machine_admits_all(const struct machine *machine)

@@ -9,7 +9,7 @@
 #include "common/base/array.h"
 #include "common/base/omap.h"
 #include "fs/ctl/core/rollout_table.h"
-#include "fs/ctl/deploy/share.h"
+#include "fs/ctl/fleet/share.h"
 #include "fs/ctl/template/value_change.h"
 
 /* Without a limit from the user, a deploy waits this long for a host that it can do without. It lets a service restart

@@ -2,7 +2,7 @@
  *
  * Parses and applies shares of the hosts. See share.h.
  */
-#include "fs/ctl/deploy/share.h"
+#include "fs/ctl/fleet/share.h"
 
 #include <string.h>
 

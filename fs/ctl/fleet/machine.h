@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The decisions of a deploy. deploy.h explains the pin, and shows a rollback. The machine does no I/O and reads no
+ * The decisions of a deploy. fs/ctl/deploy/deploy.h explains the pin, and shows a rollback. The machine does no I/O and reads no
  * clock: it returns an action, and the driver answers with an event. deploy.c drives it for `quorumctl deploy`, and
  * tests/fleet in virtual time. machine.c lists the invariants.
  *
@@ -9,8 +9,8 @@
  */
 #pragma once
 
-#include "fs/ctl/deploy/policy.h"
-#include "fs/ctl/deploy/rollback_steps.h"
+#include "fs/ctl/fleet/policy.h"
+#include "fs/ctl/fleet/rollback_steps.h"
 
 /* A deploy that has lost contact keeps trying for this long. It is twice the session, so that the deploy can usually
  * complete the rollback that its hosts have begun. */

@@ -10,7 +10,7 @@
  * that was still at work on an earlier change might hang, so it was healthy only once it has answered, and has not refused
  * that earlier change.
  */
-#include "fs/ctl/deploy/fleet.h"
+#include "fs/ctl/fleet/fleet.h"
 
 #include <fnmatch.h>
 #include <stdlib.h>

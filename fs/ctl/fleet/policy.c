@@ -2,7 +2,7 @@
  *
  * Checks that a deploy may begin, and sizes its stages. See policy.h.
  */
-#include "fs/ctl/deploy/policy.h"
+#include "fs/ctl/fleet/policy.h"
 
 #include <string.h>
 #include <sys/param.h>

@@ -12,13 +12,13 @@
  *   5. A bake ends with a roll call. A host passes it only with a report on a state that it has read after the bake.
  *   6. With batches, the pin advances only if no host but those of the first batch is ahead of it.
  */
-#include "fs/ctl/deploy/machine.h"
+#include "fs/ctl/fleet/machine.h"
 
 #include <sys/param.h>
 
 #include "common/base/plant.h"
 #include "common/base/version.h"
-#include "fs/ctl/deploy/machine_action.h"
+#include "fs/ctl/fleet/machine_action.h"
 
 /* The wait for hosts that are at work on an earlier change ends if none has finished for this time. */
 #define SETTLE_MS 3000u

@@ -9,7 +9,7 @@
 
 #include "common/base/plant.h"
 #include "common/node/path.h"
-#include "fs/ctl/deploy/fleet.h"
+#include "fs/ctl/fleet/fleet.h"
 
 /* The meaning of each standing for a stage. */
 static const struct {

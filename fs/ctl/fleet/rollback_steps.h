@@ -17,7 +17,7 @@
  */
 #pragma once
 
-#include "fs/ctl/deploy/fleet.h"
+#include "fs/ctl/fleet/fleet.h"
 
 NAMED_ARRAY(ranks, uint64_t); /* in ascending order */
 

@@ -4,7 +4,7 @@
  */
 #include <stdlib.h>
 
-#include "fs/ctl/deploy/fleet.h"
+#include "fs/ctl/fleet/fleet.h"
 
 static bool is_present_inside(const struct fleet_host *host)
 {
