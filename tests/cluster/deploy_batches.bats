@@ -152,6 +152,26 @@ To go back*deploy --abort /config/app*" deploy "not-$THIRD" --batch 30% -m "it's
     gives '.changes[-1] | .note == null and .stop_cause == null' other log
 }
 
+@test "a deploy that loses its session stops, even in its first batch" {
+    three_hosts
+    stall "$FIRST" v2 --batch 1
+    expire
+    ends_with 4 v2 '*stopped*the session was lost*'
+    rm "$T/$FIRST.slow"
+    wait_for 20 host_has "$FIRST" '.state == "applied"'
+    prints '*stopped: it lost its session' q log /config/app
+    fails 4 '*' q rollout wait /config/app
+    installed "$FIRST" v1 v2
+}
+
+@test "a batch needs feature level 21" {
+    stop_replica 1
+    rm -r "$T/1/data"
+    configure 1 feature_level 20
+    start_replicas
+    fails 1 '*needs feature level 21*' deploy v2 --batch 1
+}
+
 @test "a batch needs a number of hosts" {
     for size in 0 0% -1 101% 1.5 1,2 ''; do
         fails 2 '*--batch needs a number*' deploy v2 --batch "$size"
