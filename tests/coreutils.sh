@@ -33,8 +33,8 @@ status=0
 for name in uutils busybox; do
     echo "== $name"
     export COREUTILS=$work/$name
-    tests/bats.bash -f '^(each example of the README|each line of the tour|the commands that make up)' tests/cluster/demo.bats || status=1
+    tests/bats.bash -f '^(each example of the README|each line of the tour|the commands that make up)' tests/packaging/demo.bats || status=1
     tests/bats.bash -f form tests/mount/safe_forms.bats || status=1
-    [ "$name" = busybox ] || tests/bats.bash tests/mount/examples.bats || status=1
+    [ "$name" = busybox ] || tests/bats.bash tests/packaging/examples.bats || status=1
 done
 exit "$status"

@@ -15,8 +15,8 @@ root=$(realpath -m "${DEBIAN13_ROOT:-/var/cache/quorumfs-tests/debian13}")
 
 # The tests that depend most on the release's libraries and programs: RocksDB, libfuse, OpenSSL, systemd, dpkg,
 # coreutils.
-selection='unit/ raft/ cluster/demo cluster/disk cluster/encrypted cluster/ensemble cluster/packages cluster/replica
-    clients/x509 mount/files mount/inotify mount/large mount/locks mount/options mount/programs mount/recipes'
+selection='unit/ raft/ packaging/demo cluster/disk cluster/encrypted cluster/ensemble packaging/packages cluster/replica
+    clients/x509 mount/files mount/inotify mount/large locks/file_locks mount/options mount/programs mount/recipes'
 
 # inside COMMAND...: runs the command in the Debian 13 system.
 inside() { packaging/root.sh trixie "$root" build/debian13 "$@"; }

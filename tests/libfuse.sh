@@ -13,7 +13,7 @@ build=build/libfuse-$release
 root=$PWD/$build/root
 libraries=$root/usr/lib/$(gcc -print-multiarch)
 # The tests that depend most on libfuse: INIT and takeover, open flags, notifications, attributes, large requests.
-selection=(libfuse recover options rights xattr links large mapped inotify locks)
+selection=(mount/{libfuse,recover,options,rights,xattr,links,large,mapped,inotify} locks/file_locks)
 
 [ -e "$root" ] || packaging/unpack.sh "$release" "$(dpkg --print-architecture)" "$root" libfuse3-dev
 echo "libfuse.sh: testing with $(basename "$(realpath "$libraries/libfuse3.so")")"
@@ -29,5 +29,5 @@ ln -sf "$PWD"/build/release/bin/quorum{d,ctl} "$build/bin"
 export QUORUMFS_BIN=$PWD/$build/bin QUORUMFS_TESTS=$PWD/build/release/tests
 export OTHER_QUORUMFS=$PWD/build/release/bin/quorumfs
 for name in "${selection[@]}"; do
-    tests/bats.bash "tests/mount/$name.bats"
+    tests/bats.bash "tests/$name.bats"
 done

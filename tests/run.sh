@@ -48,8 +48,8 @@ export TIER
 export QUORUMFS_HOST_CONF=/nonexistent
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # Long tests mostly wait, about three quarters of their time.
 # These files start first, so that no long one runs alone at the end. The others follow by their size.
-longest='tests/rights kernel/debian cluster/packages cluster/containers tidy clients/troubles clients/differential clients/import clients/words
-    clients/kazoo cluster/boot cluster/units cluster/page mount/posix mount/recipes mount/programs. promises/ cluster/turns
+longest='tests/rights kernel/debian packaging/packages packaging/containers tidy clients/troubles clients/differential clients/import clients/words
+    clients/kazoo packaging/boot packaging/units cluster/page mount/posix mount/recipes mount/programs. promises/ cluster/turns
     cluster/network cluster/freeze cluster/faults cluster/slow. clients/pipeline sim/sim'
 
 # Sanitizers and emulators make programs several times slower: fewer files run at once, and time limits are longer.
@@ -223,6 +223,18 @@ list_passes='
         }
     }'
 
+# subject_files GREP-OPTION: lists the files of these directories that have mounts as their fixture, or the others. The soak repeats
+# the first with other options of the mount.
+subject_files()
+{
+    for subject in agent ctl deploy locks packaging; do
+        # shellcheck disable=SC2046 # words are wanted
+        set -- "$@" $(grep -sE "$1" '^load ../lib/(mounts|cases)|DIRNAME/../promises' tests/"$subject"/*.bats)
+    done
+    shift
+    [ $# -eq 0 ] || bats_files "$@"
+}
+
 # Prints the test files of one kind, one per line.
 files_of()
 {
@@ -247,8 +259,9 @@ files_of()
         [ -e tests/jobs/main.c ] && echo "$BUILD/tests/jobs/jobs"
         [ -e tests/sim/sim_main.c ] && echo "$BUILD/tests/sim/sim"
         ;;
-    cluster) bats_files tests/*.bats tests/cluster/*.bats ;;
-    clients | mixed | mount | promises) bats_files tests/"$1"/*.bats ;;
+    cluster) bats_files tests/*.bats tests/cluster/*.bats && subject_files --files-without-match ;;
+    mount) bats_files tests/mount/*.bats && subject_files --files-with-matches ;;
+    clients | mixed | promises) bats_files tests/"$1"/*.bats ;;
     name_cache)
         for source in tests/mount/order.bats tests/mount/paths.bats tests/mount/inotify.bats; do
             [ ! -e "$source" ] || printf '%s\n' "$source+name_cache" "$source+no_name_cache"

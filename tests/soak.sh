@@ -17,7 +17,7 @@ export SOAK=1
 # shellcheck disable=SC2016 # to be expanded by the stage
 STAGES='
 check        JOB_CASES=1000 make check
-old-kernel   QUORUMFS_KERNEL=6.1 ONLY="mapped exercise reading followers locks" make mount-tests
+old-kernel   QUORUMFS_KERNEL=6.1 ONLY="mapped exercise reading followers _locks" make mount-tests
 linux-5.10   tests/kernel/debian11.sh
 static       make static && OTHER_QUORUMD=$PWD/build/static/bin/quorumd make mixed-tests
 fleet        make sim-fleet SEEDS=100000 FIRST=$(date +%s) && make sim-fleet SEEDS=100 HOSTS=2000 FIRST=$(date +%s)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# tests/lib/workflow.py plays the `run` steps of these jobs, in tests/cluster/publish.bats and tests/release/workflow.bats.
+# tests/lib/workflow.py plays the `run` steps of these jobs, in tests/packaging/release_workflow.bats and tests/release/workflow.bats.
 name: release
 
 on:

@@ -24,7 +24,7 @@ SOURCES_jobs := $(filter-out %/watchdog.c %/stop_notice.c,$(call in_folders,test
 # Each of these files is a program.
 SOURCES_tests := $(sort $(shell find tests/unit tests/raft -name 'test_*.c'))
 SOURCES_simtests := $(wildcard tests/sim/test_*.c)
-SOURCES_tools := $(call in_folders,tests/cluster tests/mount tests/bench)
+SOURCES_tools := $(call in_folders,tests/cluster tests/locks tests/mount tests/bench)
 # Programs that use third-party clients link only those libraries, none of ours.
 SOURCES_clients := $(call in_folders,tests/clients)
 SOURCES_fuzz := $(wildcard tests/fuzz/fuzz_*.c)

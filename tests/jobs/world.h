@@ -9,7 +9,7 @@
  *     calls.c     answers the supervisor's system calls and queries
  *     rules.c     judges
  *
- * The model has one lock, and neither threads, reused pids nor a watchdog. tests/mount/job_cases.bats runs such scripts on the
+ * The model has one lock, and neither threads, reused pids nor a watchdog. tests/locks/job_cases.bats runs such scripts on the
  * real kernel. Times are in microseconds.
  */
 #pragma once

@@ -23,7 +23,7 @@ if [ $# -eq 0 ]; then
         case_step=5 # this subset still covers every way to read, pair of lengths and kind of change
         crowd_reads=300 steps=200
     fi
-    mapfile -t files < <(grep -l '^# bats .*_tags=.*uml' tests/mount/*.bats)
+    mapfile -t files < <(grep -l '^# bats .*_tags=.*uml' tests/*/*.bats)
     set -- -t "$tags" "${files[@]}"
 fi
 

@@ -47,7 +47,7 @@ mount -t fusectl fusectl /sys/fs/fuse/connections
 ip link set lo up
 cd "$PWD"
 uname -r
-tests/bats.bash -f '^each example|^programs get the promises' -t '!large' tests/cluster/demo.bats tests/promises/promises.bats </dev/null &&
+tests/bats.bash -f '^each example|^programs get the promises' -t '!large' tests/packaging/demo.bats tests/promises/promises.bats </dev/null &&
     tests/bats.bash tests/mount/renamed_lookups.bats </dev/null
 echo "status \$?"
 echo o >/proc/sysrq-trigger

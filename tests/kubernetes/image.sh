@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # image.sh BIN ARCHIVE: makes the images localhost/quorumfs and localhost/pause of this machine's files, so that the
-# test needs no registry. cluster/containers.bats tests the real image.
+# test needs no registry. packaging/containers.bats tests the real image.
 set -euo pipefail
 PATH=/usr/sbin:/usr/bin
 entry=$(realpath "$(dirname "$0")/../../packaging/container/entry.sh")

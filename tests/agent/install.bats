@@ -492,7 +492,7 @@ SCRIPT
 # the reload of conf and added as "crashed".
 @test "a state of 0.4.0 with an open transaction is rolled back, and its files are still known" {
     needs_root
-    tar -C "$T" -xf "$BATS_TEST_DIRNAME/compat/agent-0.4.0-exec.tar.xz"
+    tar -C "$T" -xf "$BATS_TEST_DIRNAME/../cluster/compat/agent-0.4.0-exec.tar.xz"
     LC_ALL=C sed -i "s|/PLACE|$T/etc|" "$T"/state/watch/{installed,pending}
     settle 'exec = echo $(ls etc) $(cat etc/conf "$QUORUMFS_DIR/conf") >>web1'
     prints $'conf dropped own old old\nconf own v1 v1' cat web1

@@ -9,7 +9,7 @@ load ../lib/netns
 load ../lib/recipes
 own_replicas
 
-RELEASED=$BATS_TEST_DIRNAME/../cluster/watch-0.3.0
+RELEASED=$BATS_TEST_DIRNAME/../agent/watch-0.3.0
 : "${REQUEST_RATE:=30}" # requests per second to each nginx
 
 setup()

@@ -5,7 +5,7 @@
 # Scripts rely on the keys and types of each command's JSON (docs/CONTRIBUTING.md, "What a release guarantees"). This compares them
 # with json.txt. After adding a key or a command, record that file again:
 #
-#     RECORD=1 tests/bats.bash tests/cluster/json.bats
+#     RECORD=1 tests/bats.bash tests/ctl/json.bats
 #
 # That only adds lines. A line that no longer holds is a broken promise, so it has to be removed by hand.
 #

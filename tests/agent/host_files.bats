@@ -300,7 +300,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 # from the host, and it was killed during the reload of its third.
 @test "a state directory of 0.4.0 with an open transaction rolls back, and knows the host's original" {
     needs_root
-    tar -C "$T" -xf "$BATS_TEST_DIRNAME/compat/agent-0.4.0.tar.xz"
+    tar -C "$T" -xf "$BATS_TEST_DIRNAME/../cluster/compat/agent-0.4.0.tar.xz"
     LC_ALL=C sed -i "s|/tmp/etc|$T/etc|" "$T"/state/watch/{installed,pending}
     prints v3 cat "$T/etc/conf"
     echo v2 | tee "$T"/new/{conf,key}

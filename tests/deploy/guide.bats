@@ -3,7 +3,7 @@
 # shellcheck disable=SC2016 # commands for other shells
 #
 # Runs the commands of docs/using/deploying.md with Debian's nginx and its configuration. Each host has its own name,
-# network, /etc/nginx and /run. tests/cluster/services.bats has hosts with systemd.
+# network, /etc/nginx and /run. tests/agent/services.bats has hosts with systemd.
 
 load ../lib/mounts
 own_replicas

@@ -3,7 +3,7 @@
 # A counter that is incremented under each kind of lock stays exact while holders and leaders are killed, and no waiter
 # waits long for a dead holder. See counter.c. The long form:
 #
-#   ROUNDS=10000 PROGRAM_ROUNDS=10000 EVERY=300 ONLY=mount/counter make mount-tests
+#   ROUNDS=10000 PROGRAM_ROUNDS=10000 EVERY=300 ONLY=locks/exclusion make mount-tests
 #
 # bats file_tags=large
 
@@ -44,7 +44,7 @@ count()
     mkfifo "$T/told"
     # Run in a new session. Otherwise, when a worker is killed, an outside process would adopt its mkdir child and be
     # taken for the parent that owns the lock.
-    (cd "$T" && exec setsid "$QUORUMFS_TESTS/mount/counter" "$1" "$2" "$every" $((1000 + BUSY_MS)) "$A" "$B") \
+    (cd "$T" && exec setsid "$QUORUMFS_TESTS/locks/counter" "$1" "$2" "$every" $((1000 + BUSY_MS)) "$A" "$B") \
         >"$T/told" </dev/null 3>&- 8>&- &
     pid=$!
     OTHERS+=("$pid")

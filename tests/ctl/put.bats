@@ -175,7 +175,7 @@ END
     echo rival | tee "$T/rival/a" >"$T/rival/extra"
     head -c 300000 /dev/urandom >"$T/new/sub/marker" # Only the transaction names this path.
     # quorumctl must not give up its replica while the request is held.
-    with_slow_clock 10 python3 "$BATS_TEST_DIRNAME/hold_request.py" "$T/proxy" "$T/1/sock" /config/app/sub/marker \
+    with_slow_clock 10 python3 "$BATS_TEST_DIRNAME/../lib/hold_request.py" "$T/proxy" "$T/1/sock" /config/app/sub/marker \
         "quorumctl --server unix:$T/1/sock put -r $T/rival /config/app" \
         quorumctl --server "unix:$T/proxy" put -r --delete "$T/new" /config/app >"$T/said"
     grep 'extra *removed' "$T/said"

@@ -444,7 +444,7 @@ END
     q create /config/marker # Of the restore's requests, only its transaction names this path.
     # The proxy holds back the transaction until both files have changed.
     # quorumctl must not give up its replica while the request is held.
-    with_slow_clock 10 python3 "$BATS_TEST_DIRNAME/hold_request.py" "$T/proxy" "$T/1/sock" /config/marker \
+    with_slow_clock 10 python3 "$BATS_TEST_DIRNAME/../lib/hold_request.py" "$T/proxy" "$T/1/sock" /config/marker \
         "quorumctl --server unix:$T/1/sock set /config/app.conf fast &&
          quorumctl --server unix:$T/1/sock set /config/other fast" \
         quorumctl --server "unix:$T/proxy" restore --at "$before" /config >"$T/said"
