@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "fs/ctl/agent/unit.h"
+#include "fs/ctl/agent_machine/unit.h"
 #include "fs/ctl/install/manifest.h"
 #include "fs/ctl/watch/watch_options.h"
 

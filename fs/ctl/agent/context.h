@@ -5,9 +5,9 @@
 #pragma once
 
 #include "common/base/logging.h"
-#include "fs/ctl/agent/agent.h"
 #include "fs/ctl/agent/shell.h"
 #include "fs/ctl/agent/state.h"
+#include "fs/ctl/agent_machine/agent.h"
 #include "fs/ctl/watch/watch.h"
 
 /* The struct must not move. */

@@ -11,7 +11,7 @@
  */
 #pragma once
 
-#include "fs/ctl/agent/agent.h"
+#include "fs/ctl/agent_machine/agent.h"
 #include "fs/ctl/install/render.h"
 #include "fs/ctl/install/workdir.h"
 

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "fs/ctl/core/rollout_table.h"
-#include "fs/ctl/restore/restore_plan.h"
+#include "fs/ctl/plan/plan.h"
 
 /* Warns of the mistakes in the planned version that fail it on every host that renders it, of sections that match no
  * host of the table, and of tags and placeholders that would be installed as text. */

@@ -2,7 +2,7 @@
  *
  * Makes a path equal to a local directory or file, in one transaction. See put.h.
  *
- * The local nodes take the place of the past in a restore (restore_plan.h). Before each plan, a local node gets the ino of
+ * The local nodes take the place of the past in a restore (plan.h). Before each plan, a local node gets the ino of
  * the current node with its path, and also that node's mzxid if their data is equal. The plan then treats the local node
  * as an earlier state of the current one.
  */

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "fs/ctl/restore/restore_plan.h"
+#include "fs/ctl/plan/plan.h"
 
 /* The strings must outlive the put. */
 struct put_options {

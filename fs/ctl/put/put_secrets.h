@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "fs/ctl/restore/restore_plan.h"
+#include "fs/ctl/plan/plan.h"
 
 /* Marks each .qsecrets of `today` as unrecorded if `wanted` has its directory, but not the file. A plan then leaves it
  * alone. */

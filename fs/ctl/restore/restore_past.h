@@ -5,7 +5,7 @@
 #pragma once
 
 #include "common/base/omap.h"
-#include "fs/ctl/restore/restore_plan.h"
+#include "fs/ctl/plan/plan.h"
 
 /* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run), -r (replace) and -f
  * (force). */

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See machine_action.h.
+ */
+#include "fs/ctl/deploy_machine/machine_action.h"
+
+#include "common/base/plant.h"
+#include "fs/ctl/rollout/rollout.h"
+
+#define POLL_MS        100u
+#define PAGES_PER_POLL 4u /* a larger table is polled less often */
+/* The first polls of a stage come sooner, if the table is so small that they cost the replica little. */
+#define QUICK_POLL_MS     20u
+#define QUICK_POLLS_MAX   25u
+#define QUICK_REPORTS_MAX 100u
+
+static Wire__Stage *describe_stage(struct machine *machine)
+{
+    struct fleet_reach *reach = &machine->fleet.reach;
+    Wire__Stage *stage = &machine->op_stage;
+
+    *stage =
+        *WIRE(Stage, stage, .number = machine->stage, .count = policy_stage_count(machine->policy));
+    stage->batch = machine->fleet.batches.size;
+    if (machine->stage != 0) {
+        stage->batch_number = machine->fleet.batches.number;
+        stage->rank = reach->rank;
+        stage->extra_ranks = reach->extra_ranks;
+        stage->n_extra_ranks = reach->extra_rank_count;
+        /* With batches, this makes an agent of 0.8.0 tell the next deploy that it is busy. */
+        stage->is_repair =
+            machine_is_stage_live(machine) && (machine->verdict.is_repair || stage->batch != 0);
+        stage->is_baking = machine->is_baking;
+        stage->left_ms =
+            machine->until_ms > machine->now_ms ? machine->until_ms - machine->now_ms : 0;
+    } else if (machine_is_stepping_back(machine)) {
+        rollback_steps_describe(&machine->steps, stage);
+        stage->number = machine->steps.stage;
+        stage->rollback_zxid = machine->base_zxid;
+    } else {
+        stage->rollback_zxid = PLANT(ROLLBACK_UNMARKED, 0, machine->restored_zxid);
+    }
+    return machine->feature_level >= FEATURE_STAGES ? stage : NULL;
+}
+
+static ProtobufCBinaryData patterns_of_stage(const struct machine *machine)
+{
+    if (machine_admits_all(machine)) {
+        return wire_text("*");
+    }
+    uint32_t stage =
+        machine_is_stepping_back(machine) ? machine->steps.whole_stage : machine->stage;
+    bool has_canaries = stage != 0 && machine->fleet.canaries.len != 0;
+    return has_canaries ? machine->fleet.canaries : wire_text(PIN_NOBODY);
+}
+
+Wire__RolloutOp *machine_pin_op(struct machine *machine)
+{
+    enum machine_state state = machine->state;
+    Wire__RolloutOp *op = &machine->op;
+
+    *op = *WIRE(RolloutOp, rollout_op, .lock_zxid = machine->lock_zxid);
+    if (state != MACHINE_COMMITTING && state != MACHINE_UNPINNING) {
+        op->only = patterns_of_stage(machine);
+        /* Without a stage the pin stays as it is, but the replicas wake its hosts, and each of them reports. */
+        op->stage = machine->calls_roll ? NULL : describe_stage(machine);
+    }
+    if (state == MACHINE_UPDATING_PIN || state == MACHINE_COMMITTING) {
+        op->change_zxid = machine->state_zxid;
+        op->same_session = machine_is_stage_live(machine);
+    }
+    if (state == MACHINE_UPDATING_PIN && machine_admits_all(machine) && !machine->is_baking) {
+        op->advances = PLANT(LAST_STAGE_MOVES_PIN, true, !machine_is_stage_live(machine));
+    } else if (state == MACHINE_REBASING) {
+        op->advances = !machine->is_untested;
+    } else if (state == MACHINE_NARROWING) {
+        op->same_session = PLANT(NARROWING_REOPENS_PIN, false, true);
+    }
+    return op;
+}
+
+uint64_t machine_poll_pause_ms(const struct machine *machine)
+{
+    const struct rollout_table *table = machine->fleet.table;
+
+    if (machine->poll_count == 0) {
+        return 0;
+    }
+    bool is_quick = machine->poll_count <= QUICK_POLLS_MAX &&
+                    table->report_count <= QUICK_REPORTS_MAX && table->pages.count <= 1;
+    return is_quick ? QUICK_POLL_MS : POLL_MS * (1 + table->pages.count / PAGES_PER_POLL);
+}
+
+Wire__RolloutOp *machine_lock_op(struct machine *machine, ProtobufCBinaryData deployer)
+{
+    Wire__RolloutOp *op = machine_pin_op(machine);
+
+    machine->op_stage.batch = policy_batch(machine->policy, &machine->fleet);
+    op->deployer = deployer;
+    op->aborts = PLANT(ABORT_WAITS, false, machine->policy->aborts) &&
+                 machine->feature_level >= FEATURE_LIVE_STAGES;
+    return op;
+}

@@ -1,0 +1,505 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Plans the creates, renames and removes of a restore. See plan.h. The transaction has these steps:
+ *
+ *   1. Remove the nodes that are not needed. This comes first in order to free room in a quota.
+ *   2. Put each past name in place. Parents come first, so that a directory never moves into itself. If another node
+ *      occupies the name, that node gets a temporary name in its directory. But `put` renames a new file over a replaced
+ *      one, so that the new file inherits what ZooKeeper clients see of it. A switched symlink is renamed over the old
+ *      node too, as `ln -sfn` does, so that watchers never hear that the name is gone.
+ *   3. Remove the directories that step 2 has emptied.
+ *   4. Restore contents. Children come first, so that a directory loses write permission only after all changes in it.
+ */
+#include "fs/ctl/plan/plan.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define DIR_WRITE_BITS (S_IWUSR | S_IXUSR)
+#define TEMPORARY_NAME ".quorumctl-restore-%zu"
+
+/* ---- the model ---- */
+
+bool plan_check(struct plan *plan, size_t node, enum err err)
+{
+    if (plan->err == ERR_OK && err != ERR_OK) {
+        plan->err = err;
+        plan->failed = node;
+    }
+    return plan->err == ERR_OK;
+}
+
+void plan_add(struct plan *plan, size_t node, Wire__Part *part)
+{
+    if (plan->err != ERR_OK) {
+        return;
+    }
+    (void)plan_check(plan, node, node_pack_part(part, &plan->packed));
+    (void)plan_check(plan, node, buffer_append_be64(&plan->subjects, node));
+    if ((plan->is_old && plan->packed.len > FILE_BYTES_MAX) ||
+        plan->subjects.len / 8 > MULTI_PARTS_LIMIT) {
+        (void)plan_check(plan, SUBTREE_NONE, ERR_TOO_BIG);
+    }
+}
+
+/* Puts a slash and a name before the text. */
+static enum err prepend(struct buffer *path, const char *name, size_t len)
+{
+    if (buffer_reserve(path, len + 1) == NULL) {
+        return ERR_MEMORY;
+    }
+    memmove(path->data + len + 1, path->data, path->len);
+    path->data[0] = '/';
+    memcpy(path->data + 1, name, len);
+    path->len += len + 1;
+    return ERR_OK;
+}
+
+ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot)
+{
+    struct buffer *path = &plan->paths[slot];
+    const char *top = plan->today->top;
+    size_t above_len = (size_t)(strrchr(top, '/') - top);
+    enum err err = ERR_OK;
+
+    buffer_clear(path);
+    for (size_t at = node; err == ERR_OK && at != SUBTREE_NONE; at = plan->nodes[at].parent) {
+        const char *name = plan->nodes[at].name;
+        char temporary[48];
+        if (name == NULL) {
+            (void)snprintf(temporary, sizeof temporary, TEMPORARY_NAME, at);
+            name = temporary;
+        }
+        if (name[0] != '\0' || at == node) { /* Only the root has an empty name. */
+            err = prepend(path, name, strlen(name));
+        }
+    }
+    if (err == ERR_OK && above_len != 0) {
+        err = prepend(path, top + 1, above_len - 1);
+    }
+    (void)plan_check(plan, node, err);
+    return wire_bytes(path->data, path->len);
+}
+
+void plan_describe(struct plan *plan, size_t node, const char *format, ...)
+{
+    struct buffer *why = &plan->nodes[node].why;
+    char *text = NULL;
+    va_list arguments;
+
+    va_start(arguments, format);
+    int len = vasprintf(&text, format, arguments);
+    va_end(arguments);
+    if (plan_check(plan, node, len < 0 ? ERR_MEMORY : ERR_OK)) {
+        (void)plan_check(plan, node, buffer_printf(why, "%s%s", why->len != 0 ? ", " : "", text));
+    }
+    free(len < 0 ? NULL : text);
+}
+
+void plan_permit(struct plan *plan, size_t node, uint32_t bits)
+{
+    if (node == SUBTREE_NONE || plan->user.is_root) {
+        return;
+    }
+    struct plan_node *model = &plan->nodes[node];
+    if (model->uid == plan->user.uid && (model->mode & bits) != bits) {
+        model->mode |= bits;
+        plan_add(plan, node,
+                 PART(SETATTR, Setattr, setattr, .at = PLAN_AT(plan, node, 0), .set_mode = true,
+                      .mode = model->mode));
+    }
+}
+
+const char *plan_path(const struct plan *plan, size_t node)
+{
+    size_t past = plan->nodes[node].past;
+
+    return past != SUBTREE_NONE ? plan->past->nodes[past].path : plan->today->nodes[node].path;
+}
+
+/* Adds a check of an existing node. The transaction fails if the node's inode number is gone or its data version has
+ * changed. */
+static void guard(struct plan *plan, size_t node)
+{
+    const Wire__Attr *attr = &plan->today->nodes[node].attr;
+
+    plan_add(plan, node,
+             PART(CHECK, Check, check, .at = AT_INO(attr->ino), .if_version = true,
+                  .version = attr->version));
+}
+
+static const char *name_of(const struct plan *plan, const struct subtree_node *node)
+{
+    return strrchr(node->parent == SUBTREE_NONE ? plan->today->top : node->path, '/') + 1;
+}
+
+static void make_model(struct plan *plan)
+{
+    plan->count = plan->today->count;
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct subtree_node *node = &plan->today->nodes[i];
+        plan->nodes[i] = (struct plan_node){.parent = node->parent,
+                                            .name = name_of(plan, node),
+                                            .past = SUBTREE_NONE,
+                                            .mode = node->attr.mode,
+                                            .uid = node->attr.uid,
+                                            .gid = node->attr.gid,
+                                            .passes_acl = node->attr.has_xattrs};
+    }
+    for (size_t i = 0; i < plan->past->count; i++) {
+        plan->node_of[i] = plan->matches[i].today;
+        if (plan->node_of[i] != SUBTREE_NONE) {
+            plan->nodes[plan->node_of[i]].past = i;
+        }
+    }
+}
+
+/* ---- removals ---- */
+
+static bool is_file_or_link(const struct subtree_node *node)
+{
+    return node->attr.kind == WIRE__KIND__KIND_FILE || node->attr.kind == WIRE__KIND__KIND_SYMLINK;
+}
+
+/* Marks the unneeded nodes whose name goes to a new node, if one of the two is a symlink. */
+static void mark_switched(struct plan *plan)
+{
+    for (size_t i = 0; !plan->removes_first && i < plan->past->count; i++) {
+        const struct subtree_node *wanted = &plan->past->nodes[i];
+        const struct restore_match *match = &plan->matches[i];
+        bool is_new = match->today == SUBTREE_NONE && match->first == i && !match->is_skipped;
+        size_t found = is_new ? subtree_find(plan->today, wanted->path) : SUBTREE_NONE;
+        if (found == SUBTREE_NONE || plan->nodes[found].past != SUBTREE_NONE) {
+            continue;
+        }
+        const struct subtree_node *old = &plan->today->nodes[found];
+        plan->nodes[found].is_switched = !old->is_unrecorded && is_file_or_link(wanted) &&
+                                         is_file_or_link(old) &&
+                                         (wanted->attr.kind == WIRE__KIND__KIND_SYMLINK ||
+                                          old->attr.kind == WIRE__KIND__KIND_SYMLINK) &&
+                                         (i == 0 || plan->node_of[wanted->parent] == old->parent);
+    }
+}
+
+/* True if the plan has yet to rename a new node over this current node. */
+static bool awaits_successor(const struct plan *plan, size_t index)
+{
+    return ((plan->local != NULL && plan->today->nodes[index].is_replaced) ||
+            plan->nodes[index].is_switched) &&
+           !plan->nodes[index].is_removed;
+}
+
+/* Marks the nodes that are still needed or are unrecorded, and the directories above them. */
+static void mark_kept(struct plan *plan)
+{
+    struct plan_node *nodes = plan->nodes;
+
+    for (size_t i = 0; i < plan->count; i++) {
+        nodes[i].is_kept = false;
+    }
+    for (size_t i = 0; i < plan->count; i++) {
+        if (nodes[i].past == SUBTREE_NONE && !plan->today->nodes[i].is_unrecorded &&
+            !awaits_successor(plan, i)) {
+            continue;
+        }
+        for (size_t at = i; at != SUBTREE_NONE && !nodes[at].is_kept; at = nodes[at].parent) {
+            nodes[at].is_kept = true;
+        }
+    }
+}
+
+/* Removes the unneeded nodes, children first. Walking plan->today backwards gives that order even after some renames,
+ * because the plan never moves an unneeded node to another directory. */
+static void remove_unneeded(struct plan *plan)
+{
+    mark_kept(plan);
+    for (size_t i = plan->today->count; plan->err == ERR_OK && i-- > 0;) {
+        struct plan_node *node = &plan->nodes[i];
+        const Wire__Attr *attr = &plan->today->nodes[i].attr;
+        if (node->is_kept || node->is_removed) {
+            continue;
+        }
+        plan_permit(plan, node->parent, DIR_WRITE_BITS);
+        guard(plan, i);
+        plan_add(plan, i,
+                 PART(REMOVE, Remove, remove, .at = PLAN_AT(plan, i, 0), .if_version = true,
+                      .version = attr->version));
+        node->is_removed = true;
+        plan->lost_bytes += attr->links <= 1 ? attr->data_bytes : 0;
+    }
+}
+
+/* Handles a current node that the restore does not reuse, and describes the outcome for the user. Normally the node has
+ * been removed. A directory stays if it contains unrecorded nodes, and any mode change by plan_permit is then undone.
+ * The plan fails with ERR_NOT_EMPTY if a past node needs the name of a directory that stays. */
+static void finish_unneeded(struct plan *plan, size_t index)
+{
+    const struct plan_node *node = &plan->nodes[index];
+    const struct subtree_node *today = &plan->today->nodes[index];
+
+    if (node->is_removed) {
+        plan_describe(plan, index, "removed");
+        return;
+    }
+    if (node->name == NULL) {
+        (void)plan_check(plan, index, ERR_NOT_EMPTY);
+    }
+    if (node->mode != today->attr.mode) {
+        plan_add(plan, index,
+                 PART(SETATTR, Setattr, setattr, .at = PLAN_AT(plan, index, 0), .set_mode = true,
+                      .mode = today->attr.mode));
+    }
+    if (!today->is_unrecorded) {
+        plan_describe(plan, index, "stays: it contains nodes that %sthe history does not cover",
+                      subtree_has_excludes(plan->today) ? "are excluded, or that " : "");
+    } else if (plan->local != NULL && !plan->today->keeps_others && today->attr.owner == 0 &&
+               subtree_is_dir(today) && !subtree_excludes(plan->today, today->path, true)) {
+        plan_describe(plan, index, "stays: it has its own history setting");
+    }
+}
+
+/* ---- names ---- */
+
+static void move(struct plan *plan, size_t index, size_t parent, const char *name)
+{
+    struct plan_node *node = &plan->nodes[index];
+
+    plan_permit(plan, node->parent, DIR_WRITE_BITS);
+    plan_permit(plan, parent, DIR_WRITE_BITS);
+    if (parent != node->parent && subtree_is_dir(&plan->today->nodes[index])) {
+        plan_permit(plan, index, S_IWUSR); /* Moving a directory changes its "..". */
+    }
+    guard(plan, index);
+    Wire__Address *from = PLAN_AT(plan, index, 0);
+    node->parent = parent;
+    node->name = name;
+    plan_add(plan, index,
+             PART(RENAME, Rename, rename, .from = from, .to = PLAN_AT(plan, index, 1),
+                  .no_replace = true));
+}
+
+/* Returns the node that occupies the name of the node `past` in the directory `parent`, or SUBTREE_NONE. We check only
+ * the node that had this name before the restore, because the plan moves no other node to the name. That node is no
+ * longer the occupant if the plan has moved or removed it. */
+static size_t find_occupant(struct plan *plan, size_t past, size_t parent)
+{
+    const struct subtree_node *wanted = &plan->past->nodes[past];
+    size_t found = plan->today->count != 0 ? 0 : SUBTREE_NONE;
+
+    if (past != 0) {
+        (void)plan_check(plan, parent, restore_match_child(plan->today, parent, wanted, &found));
+    }
+    if (found == SUBTREE_NONE) {
+        return found;
+    }
+    const struct plan_node *node = &plan->nodes[found];
+    bool is_there = !node->is_removed && node->parent == parent && node->name != NULL &&
+                    strcmp(node->name, name_of(plan, wanted)) == 0;
+    return is_there ? found : SUBTREE_NONE;
+}
+
+/* Returns the node's escaped path without the first slash. The node must not be the top node. */
+static const char *relative(const struct subtree_node *node)
+{
+    return ctl_escape(node->path + 1, strlen(node->path + 1));
+}
+
+static void add_name(struct plan *plan, size_t past, size_t parent)
+{
+    size_t first = plan->matches[past].first;
+    size_t index = plan->count++;
+
+    plan->node_of[past] = index;
+    plan->nodes[index] = (struct plan_node){
+        .parent = parent, .name = name_of(plan, &plan->past->nodes[past]), .past = past};
+    plan_permit(plan, parent, DIR_WRITE_BITS);
+    if (first == past) {
+        plan_create(plan, index);
+        return;
+    }
+    plan_add(plan, index,
+             PART(LINK, Link, link, .at = PLAN_AT(plan, plan->node_of[first], 0),
+                  .to = PLAN_AT(plan, index, 1)));
+    plan_describe(plan, index, "hard link to %s", relative(&plan->past->nodes[first]));
+}
+
+/* Creates the node `past` under a temporary name, and renames it over the current node `old`. */
+static void replace(struct plan *plan, size_t past, size_t old)
+{
+    const struct subtree_node *today = &plan->today->nodes[old];
+    size_t index = plan->count++;
+
+    plan->node_of[past] = index;
+    plan->nodes[index] =
+        (struct plan_node){.parent = plan->nodes[old].parent,
+                           .past = past,
+                           .replaced = plan->nodes[old].is_switched ? NULL : today};
+    plan_permit(plan, plan->nodes[old].parent, DIR_WRITE_BITS);
+    guard(plan, old);
+    plan_create(plan, index);
+    plan_add(
+        plan, index,
+        PART(RENAME, Rename, rename, .from = PLAN_AT(plan, index, 0), .to = PLAN_AT(plan, old, 1)));
+    plan->nodes[index].name = plan->nodes[old].name;
+    plan->nodes[index].is_mode_uncertain = true;
+    plan->nodes[old].is_removed = true;
+    plan->lost_bytes += today->attr.links <= 1 ? today->attr.data_bytes : 0;
+}
+
+static void place(struct plan *plan, size_t past)
+{
+    const struct subtree_node *wanted = &plan->past->nodes[past];
+    size_t parent = past != 0 ? plan->node_of[wanted->parent] : SUBTREE_NONE;
+    size_t node = plan->node_of[past];
+
+    if (past != 0 && parent == SUBTREE_NONE) {
+        return; /* The parent directory is not restored, so skip this name too. */
+    }
+    size_t occupant = find_occupant(plan, past, parent);
+    if (plan->matches[past].is_skipped && plan->local != NULL) {
+        (void)plan_check(plan, occupant, ERR_NOT_EMPTY);
+        return;
+    }
+    if (plan->matches[past].is_skipped) {
+        plan_describe(plan, occupant, "stays: %s",
+                      plan->today->nodes[occupant].attr.owner != 0
+                          ? "it is ephemeral now"
+                          : "this history does not cover it");
+        return;
+    }
+    if (occupant != SUBTREE_NONE && awaits_successor(plan, occupant)) {
+        replace(plan, past, occupant);
+        return;
+    }
+    if (occupant != SUBTREE_NONE && occupant != node) {
+        move(plan, occupant, parent, NULL);
+    }
+    if (parent != SUBTREE_NONE && (node == SUBTREE_NONE || node != occupant)) {
+        plan->nodes[parent].gets_children = true;
+    }
+    if (node == SUBTREE_NONE) {
+        add_name(plan, past, parent);
+    } else if (node != occupant) {
+        move(plan, node, parent, name_of(plan, wanted));
+        plan_describe(plan, node, "renamed back from %s", relative(&plan->today->nodes[node]));
+    }
+}
+
+/* ---- the plan ---- */
+
+static void add_parts(struct plan *plan)
+{
+    mark_switched(plan);
+    remove_unneeded(plan);
+    for (size_t i = 0; plan->err == ERR_OK && i < plan->past->count; i++) {
+        place(plan, i);
+    }
+    remove_unneeded(plan);
+    for (size_t i = plan->today->count; plan->err == ERR_OK && i-- > 0;) {
+        if (plan->nodes[i].past == SUBTREE_NONE) {
+            finish_unneeded(plan, i);
+        }
+    }
+    for (size_t i = plan->past->count; plan->err == ERR_OK && i-- > 0;) {
+        if (plan->matches[i].first == i) {
+            plan_content(plan, plan->node_of[i]);
+        }
+    }
+}
+
+/* True if the transaction of a `put` must check that this current node has not changed at all. A directory matters only
+ * if its other names are to be removed. */
+static bool must_stay_unchanged(const struct plan *plan, size_t index)
+{
+    return (plan->nodes[index].past != SUBTREE_NONE || plan->today->nodes[index].is_replaced) &&
+           !(plan->today->keeps_others && subtree_is_dir(&plan->today->nodes[index]));
+}
+
+/* Begins the transaction with plan->condition. For a `put`, checks of the nodes that it keeps follow, if they fit.
+ * Otherwise two puts at once could leave a mixture, because each changes only what differed when it read the subtree. */
+static void prepend_checks(struct plan *plan)
+{
+    struct buffer packed = plan->packed;
+    struct buffer subjects = plan->subjects;
+    bool guards_kept =
+        plan->local != NULL && plan->today->count + subjects.len / 8 < MULTI_PARTS_LIMIT;
+
+    plan->packed = (struct buffer){0};
+    plan->subjects = (struct buffer){0};
+    if (plan->condition != NULL) {
+        plan_add(plan, SUBTREE_NONE,
+                 WIRE(Part, part, .body_case = WIRE__PART__BODY_CHECK, .check = plan->condition));
+    }
+    for (size_t i = 0; guards_kept && i < plan->today->count; i++) {
+        const Wire__Attr *attr = &plan->today->nodes[i].attr;
+        if (must_stay_unchanged(plan, i)) {
+            plan_add(plan, i,
+                     PART(CHECK, Check, check, .at = AT_INO(attr->ino), .azxid = attr->azxid));
+        }
+    }
+    (void)plan_check(plan, SUBTREE_NONE, buffer_append(&plan->packed, packed.data, packed.len));
+    (void)plan_check(plan, SUBTREE_NONE,
+                     buffer_append(&plan->subjects, subjects.data, subjects.len));
+    buffer_done(&packed);
+    buffer_done(&subjects);
+}
+
+enum err plan_make(struct plan *plan)
+{
+    plan->failed = SUBTREE_NONE;
+    plan->matches = calloc(plan->past->count + 1, sizeof *plan->matches);
+    plan->node_of = calloc(plan->past->count + 1, sizeof *plan->node_of);
+    plan->nodes = calloc(plan->past->count + plan->today->count + 1, sizeof *plan->nodes);
+    if (plan->matches == NULL || plan->node_of == NULL || plan->nodes == NULL) {
+        return ERR_MEMORY;
+    }
+    plan->err = restore_match(plan->past, plan->today, &plan->user, plan->matches);
+    if (plan->err == ERR_OK) {
+        make_model(plan);
+        add_parts(plan);
+    }
+    if (plan->err == ERR_OK && plan->packed.len != 0) {
+        prepend_checks(plan);
+    }
+    return plan->err;
+}
+
+enum err plan_make_smaller(struct plan *plan)
+{
+    const struct plan empty = {.past = plan->past,
+                               .today = plan->today,
+                               .local = plan->local,
+                               .condition = plan->condition,
+                               .user = plan->user,
+                               .is_old = plan->is_old,
+                               .removes_first = true,
+                               .above = plan->above};
+    bool replaces = false;
+
+    for (size_t i = 0; i < plan->count; i++) {
+        replaces = replaces || plan->nodes[i].is_switched;
+    }
+    if (!replaces) {
+        return ERR_QUOTA;
+    }
+    plan_done(plan);
+    *plan = empty;
+    return plan_make(plan);
+}
+
+void plan_done(struct plan *plan)
+{
+    for (size_t i = 0; i < plan->count; i++) {
+        buffer_done(&plan->nodes[i].why);
+    }
+    free(plan->matches);
+    free(plan->node_of);
+    free(plan->nodes);
+    buffer_done(&plan->packed);
+    buffer_done(&plan->subjects);
+    buffer_done(&plan->paths[0]);
+    buffer_done(&plan->paths[1]);
+    *plan = (struct plan){0};
+}
