@@ -17,6 +17,7 @@
 #include "server/native/subtrees.h"
 #include "server/tree/nodes/cached.h"
 #include "server/tree/nodes/guarded.h"
+#include "server/tree/nodes/relayed.h"
 
 /* The cost of a read for a mirror is counted in rows (subtrees.h). A KiB of data counts as one row. */
 #define ANSWER_ROWS 10u  /* the cost of any answer */
@@ -443,6 +444,22 @@ static enum err check_admin(const struct read *read)
     return !has_key && kind == WIRE__REQUEST__BODY_SESSION_KILL ? ERR_PERM : ERR_NOT_ADMIN;
 }
 
+/* Only a relay names both a caller and a program in a read. */
+static enum err check_relayed(const struct read *read)
+{
+    const Wire__Request *request = read->request;
+    struct tree_address at = read->at;
+
+    if (request->identity == NULL || request->program.len == 0) {
+        return ERR_OK;
+    }
+    if (request->body_case == WIRE__REQUEST__BODY_LOG && request->log->at != NULL) {
+        at.path = request->log->at->path.data;
+        at.path_len = request->log->at->path.len;
+    }
+    return tree_check_relayed(read->tree, request->body_case, &at, &read->who);
+}
+
 /* ---- dispatch ---- */
 
 /* This table has one row for each kind of request, except for operations (changes of the tree). confine.c filters the
@@ -542,6 +559,9 @@ void answer_read(struct replica *replica, struct client *client, const Wire__Req
     enum err err = request->for_mirror ? check_mirror(&read) : ERR_OK;
     if (err == ERR_OK) {
         err = kind->check(&read);
+    }
+    if (err == ERR_OK) {
+        err = check_relayed(&read);
     }
     if (err == ERR_OK) {
         read.answer.past = kind->grants && read.at.zxid != 0;

@@ -57,6 +57,7 @@ static void check_request(const struct relay_scope *scope, struct relay_gate *ga
 {
     CHECK(request->identity->uid == USER && !request->identity->trusted && !request->for_mirror);
     CHECK(is_allowed(request));
+    CHECK(request->program.len != 0 || relay_gate_is_busy(gate));
     CHECK(relay_gate_is_busy(gate) == (request->call >= RELAY_GATE_CALL_MIN));
     if (relay_gate_is_busy(gate)) {
         const Wire__Answer *answer =

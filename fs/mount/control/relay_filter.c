@@ -37,6 +37,7 @@ static void complete(const struct passing *passing, Wire__Request *request)
     request->answered_below = passing->asked->answered_below;
     request->zxid_seen = passing->asked->zxid_seen;
     request->identity = passing->scope->identity;
+    /* By the program, a replica also knows that no kernel has checked a read. */
     request->program = wire_text("quorumctl");
     request->program_uid = passing->scope->identity->uid;
 }

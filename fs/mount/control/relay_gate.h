@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A replica leaves three checks to the kernel, which never sees the reads of a relay:
+ * A replica up to 0.8.0 leaves three checks to the kernel, which never sees the reads of a relay:
  *
  *     read                      in a mount it is     so the caller must be able to
  *     the past, or the log      DIR/.quorumfs/at     search the directory of the history today
@@ -12,6 +12,9 @@
  *     gate                       replica
  *     history of /team/f    ->   that of /team
  *     lookup of /team/?     ->   NO_NODE: the read is sent; ACCESS: the caller gets that error
+ *
+ * A rename can come between the question and the read. So newer replicas repeat the checks with the read itself
+ * (server/tree/nodes/relayed.h).
  *
  * Does no I/O.
  */
