@@ -74,6 +74,9 @@ endif
 check: $(if $(ONLY),,test) ## run `make test` and then all other tests; the last line is `N passed, N failed`
 	$(call run_tests_anywhere,everything $(also_sanitized),$(if $(ONLY),,--large),test)
 
+one: ## build and run the tests of one FILE=tests/... that have WORD=... in their name
+	+@tests/one.sh "$$FILE" "$$WORD" $(parallel)
+
 unit: ## run the unit tests and the tests of the Raft core; needs no root
 	$(call run_tests,unit-programs,unit raft,unit)
 
@@ -187,5 +190,5 @@ include packaging/make/rules.mk packaging/make/static.mk packaging/make/packages
 .DELETE_ON_ERROR:
 .SECONDARY:
 .SUFFIXES:
-.PHONY: all everything deps unit-programs objects fuzzers up down test check unit sim sim-fleet sim-jobs sim-teeth mount-tests cluster-tests \
+.PHONY: all everything deps unit-programs objects fuzzers up down test check one unit sim sim-fleet sim-jobs sim-teeth mount-tests cluster-tests \
 	mixed-tests soak soak-faults soak-promises soak-stalls coverage format tidy analyze bench fuzz compat-folder screenshot help clean FORCE

@@ -4,11 +4,13 @@
 #   bats.bash [-f WORD] [-t TAG,!TAG...] FILE...
 #
 # Runs the tests of bats files as bats does, and writes TAP. -f selects tests by name, -t by the tags that they have or,
-# after `!`, do not have. Starting processes is the main cost of a short test, and bats itself starts thirty for each.
+# after `!`, do not have. It fails if no test is selected.
+# Starting processes is the main cost of a short test, and bats itself starts thirty for each.
 #
 # shellcheck disable=SC2034,SC2317 # the files use it
 set -eE
 
+NO_TEST=64 # the status of a file in which no test is selected
 word=
 wanted_tags=()
 while getopts f:t: option; do
@@ -97,7 +99,7 @@ read_file()
     while IFS= read -r line; do
         if [[ $line =~ $pattern ]]; then
             name=${BASH_REMATCH[1]}
-            if [[ $name =~ $word ]] && has_wanted_tags "$file_tags,$test_tags"; then
+            if [[ $name == *"$word"* || $name =~ $word ]] && has_wanted_tags "$file_tags,$test_tags"; then
                 names[count]=$name
             fi
             line="test_$((count++)) () {"
@@ -183,6 +185,7 @@ run_file()
     read_file "$1"
     echo "1..${#names[@]}"
     rm -rf "${work:?}"/*
+    [ "${#names[@]}" -ne 0 ] || exit "$NO_TEST"
     folders=("${!names[@]}")
     mkdir "$work/file" "${folders[@]/#/$work/}"
     trap end_file EXIT
@@ -203,11 +206,16 @@ run_file()
     done
 }
 
-status=0
+status=0 has_run=
 for file; do
     set +e
     (set -e; run_file "$file")
-    status=$((status | $?))
+    result=$?
     set -e
+    [ "$result" -eq "$NO_TEST" ] || status=$((status | result)) has_run=yes
 done
+if [ -z "$has_run" ]; then
+    echo "bats.bash: no test in $* matches${word:+ \"$word\"}${wanted_tags[*]:+ the tags ${wanted_tags[*]}}" >&2
+    exit 1
+fi
 exit "$status"

@@ -116,6 +116,25 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
     [[ $output == *"--cap-add NET_ADMIN"*"--privileged"*"3 passed, 0 failed" ]]
 }
 
+@test "make one builds only what a file needs, runs the tests with a word, and fails if there is none" {
+    cp -r "$BATS_TEST_DIRNAME"/{one.sh,lib} tests
+    install -D /bin/true packaging/deps.sh
+    touch tests/cluster/{free_ports,flood}.c tests/unit/test_a.c
+    echo 'load ../lib/cluster' >tests/cluster/a.bats
+    printf '@test "%s" {\n%s\n}\n' 'this (one)' true other false >>tests/cluster/a.bats
+    run -0 tests/one.sh tests/cluster/a.bats 'this (one)' echo
+    [ "${lines[0]}" = "all $BUILD/tests/cluster/free_ports" ]
+    run -1 tests/one.sh tests/cluster/a.bats missing true
+    [[ $output == *'no test'*'matches "missing"' ]]
+    run -2 tests/one.sh tests/missing.bats '' true
+
+    ln -s "$QUORUMFS_TESTS/unit/fs/ctl/test_ctl" tests/unit/test_a
+    CMOCKA_MESSAGE_OUTPUT=TAP run -0 tests/one.sh tests/unit/test_a.c having_changed_nothing echo
+    [ "${lines[0]}" = "$BUILD/tests/unit/test_a" ]
+    [ "$(grep -c '^ok' <<<"$output")" -eq 1 ]
+    run -1 tests/one.sh tests/unit/test_a.c no_such_word true
+}
+
 @test "a signal during the first test fails all tests of the file" {
     add_test a '' 'read -r _ _ _ parent _ </proc/$BASHPID/stat; kill "$parent"'
     add_test a '' true

@@ -25,8 +25,29 @@ void test_register(struct CMUnitTest test, int line)
     lines[place] = line;
 }
 
+static void keep_tests_with(const char *word)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        if (strstr(tests[i].name, word) != NULL) {
+            tests[kept++] = tests[i];
+        }
+    }
+    count = kept;
+}
+
 int test_run_all(CMFixtureFunction setup, CMFixtureFunction teardown)
 {
+    const char *word = getenv("TEST_WORD");
+
     CHECK(count > 0);
+    if (word != NULL) {
+        keep_tests_with(word);
+        if (count == 0) {
+            (void)fprintf(stderr, "no test has \"%s\" in its name\n", word);
+            return 1;
+        }
+    }
     return _cmocka_run_group_tests("tests", tests, count, setup, teardown) == 0 ? 0 : 1;
 }

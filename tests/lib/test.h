@@ -50,5 +50,6 @@
 /* Adds a test. It runs after those with the same or a lower `line`. */
 void test_register(struct CMUnitTest test, int line);
 
-/* Runs all tests and returns the exit status. `setup` and `teardown` run once for all of them; either may be NULL. */
+/* Runs all tests, or those with $TEST_WORD in their name, and returns the exit status. A word that matches nothing fails.
+ * `setup` and `teardown` run once for all of them; either may be NULL. */
 int test_run_all(CMFixtureFunction setup, CMFixtureFunction teardown);

@@ -249,7 +249,9 @@ TEST(options_appear_in_help_and_man_page)
             char option[64];
             size_t len = 2 + strspn(at + 2, "abcdefghijklmnopqrstuvwxyz-");
             (void)snprintf(option, sizeof option, "%.*s", (int)len, at);
-            assert_non_null(strstr(man, option));
+            if (strstr(man, option) == NULL) {
+                fail_msg("quorumctl.1 lacks the option %s of %s", option, ctl_commands[i]->name);
+            }
             seen++;
         }
     }
