@@ -116,7 +116,7 @@ start()
     q 1 key rm web
     for i in 1 2; do
         wait_for 30 on_host "$i" grep -x 'state key refused' /srv/q/.quorumfs/status
-        fails 1 '*the mount /srv/q does not work: key refused*' user "$i" status
+        fails $((i == 1 ? 0 : 1)) '*the mount /srv/q does not work: key refused*' user "$i" status
         on_host "$i" umount -l /srv/q
     done
     fails 0 '*no mount*is running*' user 1 status

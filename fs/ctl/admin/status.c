@@ -255,6 +255,6 @@ const struct command command_status = {
             "that replica's role, leader, log positions and disk usage, and each member's\n"
             "version, disk, clock and lag. The exit status is 1 if writes fail. Otherwise it\n"
             "is 0, even if the ensemble is at risk. For a user who may not read this host's\n"
-            "key, it also fails if the host's mount does not work, and says why.\n",
+            "key, it also says why the host's mount does not work.\n",
     .run = run,
 };

@@ -300,5 +300,6 @@ bool keyless_report_mount(const struct ctl *ctl)
         (void)fprintf(stderr, "quorumctl: status: the mount %s does not work: %s\n",
                       ctl_quote(mountpoint), trouble->text);
     }
-    return trouble == NULL;
+    /* Beside a replica, monitoring relies on an exit status that is about the ensemble. */
+    return trouble == NULL || !ctl->is_keyless;
 }
