@@ -16,5 +16,5 @@ bool keyless_choose(struct ctl *ctl, bool needs_session);
 bool keyless_check(struct ctl *ctl);
 
 /* Tells a keyless caller on stderr what is wrong with its mount, after `status` has shown a replica. Returns false if the mount
- * is there but does not work. */
+ * does not work and the caller has reached the replica through it. */
 bool keyless_report_mount(const struct ctl *ctl);
