@@ -382,6 +382,18 @@ HANGS='if grep -q hang "$QUORUMFS_FILE"; then (trap "" TERM; exec sleep 1000) & 
     ran web two
 }
 
+@test "--command-timeout also ends a child that a thread has started" {
+    keep_history
+    ctl 1 create /config/a hang
+    export HANGS
+    watch web /config/a --command-timeout 5 \
+        --exec "python3 -Sc 'import os, threading; threading.Thread(target=os.system, args=[os.environ[\"HANGS\"]]).start()'"
+    wait_for 20 test -s "$T/child"
+    OTHERS+=("$(<"$T/child")")
+    refused
+    has_ended "$(<"$T/child")"
+}
+
 @test "a command that runs for long is reported, and a signal still ends it and the watch" {
     keep_history
     ctl 1 create /config/a hang
