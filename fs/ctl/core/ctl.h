@@ -8,6 +8,7 @@
 #include <limits.h>
 #include <stdio.h>
 
+#include <sys/queue.h>
 #include <uv.h>
 
 #include "common/base/logging.h"
@@ -269,6 +270,8 @@ struct pipeline {
      * ERR_OK. The function must not run the loop. */
     enum err (*take)(void *arg, size_t item, enum err err, const Wire__Answer *answer);
     void *arg;
+    size_t count_max; /* of requests in flight; 0 for the default */
+    LIST_HEAD(, pipelined) in_flight;
     size_t count;  /* requests not answered yet */
     size_t bytes;  /* the data that these requests move */
     uint64_t done; /* requests that have succeeded */
@@ -282,7 +285,7 @@ enum err pipeline_send(struct pipeline *pipeline, Wire__Request *request);
  * error is stored in pipeline->err, and after an error nothing more is sent. */
 void pipeline_add(struct pipeline *pipeline, Wire__Request *request, size_t item, size_t bytes);
 
-/* Waits for all answers. Returns pipeline->err. */
+/* Waits for all answers. A signal cancels the requests, as in ctl_ask. Returns pipeline->err. */
 enum err pipeline_wait(struct pipeline *pipeline);
 
 /* True if so much data must go to an upload, because one command would hold up other clients or be too large. */
