@@ -59,8 +59,8 @@ static enum err read_version(const struct plan *plan, struct subtree *subtree,
     if (node->target != NULL) {
         return buffer_printf(out, "%s\n", node->target);
     }
-    return subtree == plan->past && plan->local != NULL ? local_tree_data(plan->local, node, out)
-                                                        : subtree_data(subtree, node, out);
+    return subtree == plan->wanted && plan->local != NULL ? local_tree_data(plan->local, node, out)
+                                                          : subtree_data(subtree, node, out);
 }
 
 /* Prints how review->data differs. */
@@ -93,10 +93,10 @@ static bool print_lines(struct review *review, const struct subtree_node *old,
                         const struct subtree_node *new)
 {
     const struct plan *plan = review->plan;
-    enum err err = read_version(plan, plan->today, old, &review->data[0]);
+    enum err err = read_version(plan, plan->current, old, &review->data[0]);
 
     if (err == ERR_OK) {
-        err = read_version(plan, plan->past, new, &review->data[1]);
+        err = read_version(plan, plan->wanted, new, &review->data[1]);
     }
     if (err != ERR_OK) {
         (void)plan_fail(plan, (const char *)review->path.data, err);
@@ -127,9 +127,10 @@ static bool stays(const struct plan *plan, const struct subtree_node *old,
     if (old == NULL) {
         return false;
     }
-    const struct plan_node *node = &plan->nodes[old - plan->today->nodes];
+    const struct plan_node *node = &plan->nodes[old - plan->current->nodes];
     return old->is_unrecorded ||
-           (new != NULL && node->past == (size_t)(new - plan->past->nodes) && node->why.len == 0);
+           (new != NULL && node->wanted == (size_t)(new - plan->wanted->nodes) &&
+            node->why.len == 0);
 }
 
 static bool print_path(struct review *review, const char *path, const struct subtree_node *old,
@@ -141,11 +142,11 @@ static bool print_path(struct review *review, const char *path, const struct sub
         is_left_out(review->sources, path)) {
         return true;
     }
-    if (ctl_end(plan->today->ctl, path, subtree_join(plan->today->top, path, &review->path)) !=
+    if (ctl_end(plan->current->ctl, path, subtree_join(plan->current->top, path, &review->path)) !=
         CTL_OK) {
         return false;
     }
-    if (review->is_all_private || is_private(plan->today, old) || is_private(plan->past, new)) {
+    if (review->is_all_private || is_private(plan->current, old) || is_private(plan->wanted, new)) {
         return print_private(review);
     }
     return print_lines(review, old, new);
@@ -153,8 +154,8 @@ static bool print_path(struct review *review, const char *path, const struct sub
 
 static bool print_files(struct review *review)
 {
-    const struct subtree *today = review->plan->today;
-    const struct subtree *wanted = review->plan->past;
+    const struct subtree *today = review->plan->current;
+    const struct subtree *wanted = review->plan->wanted;
     bool is_done = true;
 
     for (size_t i = 0; is_done && i < wanted->count; i++) {
@@ -205,7 +206,7 @@ static void mask_secrets(struct sources *sources)
 
 static bool print_result(struct review *review, const struct source_pair *pair)
 {
-    const struct subtree *today = review->plan->today;
+    const struct subtree *today = review->plan->current;
     const struct source_file *files = pair->files;
     uint32_t modes[SOURCES_SIDES] = {0};
     enum err err = subtree_join(today->top, pair->result, &review->path);
@@ -258,7 +259,7 @@ static bool print_agent(struct review *review, const char *dir, const struct val
                               .reads_templates = {true, true}};
 
     review->sources = &sources;
-    bool is_done = ctl_end(review->plan->today->ctl, dir, sources_read(&sources)) == CTL_OK &&
+    bool is_done = ctl_end(review->plan->current->ctl, dir, sources_read(&sources)) == CTL_OK &&
                    print_files(review) && print_results(review, host);
     review->sources = NULL;
     sources_done(&sources);
@@ -298,9 +299,9 @@ static bool print_host(const struct deploy *deploy, struct review *review)
 bool deploy_print_diff(const struct deploy *deploy, const struct plan *plan)
 {
     struct review review = {.plan = plan,
-                            .is_all_private = has_private_ancestor(plan->today) ||
-                                              secrets_is_path(plan->today->top)};
-    const char *unmatched = put_modes_find_unmatched(plan->past, deploy->options->privates);
+                            .is_all_private = has_private_ancestor(plan->current) ||
+                                              secrets_is_path(plan->current->top)};
+    const char *unmatched = put_modes_find_unmatched(plan->wanted, deploy->options->privates);
 
     if (unmatched != NULL) {
         (void)printf("No lines are shown, because --private '%s' matches no file; correct or "

@@ -63,8 +63,8 @@ static struct source_file find_in(struct subtree *subtree, const char *path)
 static struct source_file find_file(const struct plan *plan, enum sources_side side,
                                     const char *path)
 {
-    struct source_file wanted = find_in(plan->past, path);
-    struct source_file current = find_in(plan->today, path);
+    struct source_file wanted = find_in(plan->wanted, path);
+    struct source_file current = find_in(plan->current, path);
     bool stays = current.node != NULL && current.node->is_unrecorded;
 
     return side == SOURCES_OLD || (wanted.node == NULL && stays) ? current : wanted;
@@ -82,7 +82,7 @@ static bool read_file(struct sources *sources, struct source_file *file)
     enum err err = ERR_INVALID;
 
     if (is_regular(file->node)) {
-        err = file->subtree == plan->past && plan->local != NULL
+        err = file->subtree == plan->wanted && plan->local != NULL
                   ? local_tree_data(plan->local, file->node, &file->text)
                   : subtree_data(file->subtree, file->node, &file->text);
     }
@@ -181,7 +181,7 @@ static enum err add_pairs(struct sources *sources, const struct subtree *subtree
         const struct subtree_node *node = &subtree->nodes[i];
         *hides_some = *hides_some || (node->is_unrecorded && subtree_is_dir(node));
         if (template_result_len(node->path) != 0 &&
-            (subtree == plan->past || subtree_find(plan->past, node->path) == SUBTREE_NONE)) {
+            (subtree == plan->wanted || subtree_find(plan->wanted, node->path) == SUBTREE_NONE)) {
             err = add_pair(sources, node->path);
         }
     }
@@ -195,10 +195,10 @@ static enum err read_templates(struct sources *sources)
     enum err err = ERR_OK;
 
     if (sources->reads_templates[SOURCES_NEW]) {
-        err = add_pairs(sources, sources->plan->past, &hides_some);
+        err = add_pairs(sources, sources->plan->wanted, &hides_some);
     }
     if (err == ERR_OK && sources->reads_templates[SOURCES_NEW]) {
-        err = add_pairs(sources, sources->plan->today, &hides_some);
+        err = add_pairs(sources, sources->plan->current, &hides_some);
     }
     for (size_t i = 0; i < values->list.count; i++) {
         values->list.items[i].may_be_used = hides_some;

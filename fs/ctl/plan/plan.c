@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Plans the creates, renames and removes of a restore. See plan.h. The transaction has these steps:
+ * Plans the creates, renames and removes. See plan.h. The transaction has these steps:
  *
  *   1. Remove the nodes that are not needed. This comes first in order to free room in a quota.
- *   2. Put each past name in place. Parents come first, so that a directory never moves into itself. If another node
+ *   2. Put each wanted name in place. Parents come first, so that a directory never moves into itself. If another node
  *      occupies the name, that node gets a temporary name in its directory. But `put` renames a new file over a replaced
  *      one, so that the new file inherits what ZooKeeper clients see of it. A switched symlink is renamed over the old
  *      node too, as `ln -sfn` does, so that watchers never hear that the name is gone.
@@ -60,7 +60,7 @@ static enum err prepend(struct buffer *path, const char *name, size_t len)
 ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot)
 {
     struct buffer *path = &plan->paths[slot];
-    const char *top = plan->today->top;
+    const char *top = plan->current->top;
     size_t above_len = (size_t)(strrchr(top, '/') - top);
     enum err err = ERR_OK;
 
@@ -114,16 +114,17 @@ void plan_permit(struct plan *plan, size_t node, uint32_t bits)
 
 const char *plan_path(const struct plan *plan, size_t node)
 {
-    size_t past = plan->nodes[node].past;
+    size_t wanted_index = plan->nodes[node].wanted;
 
-    return past != SUBTREE_NONE ? plan->past->nodes[past].path : plan->today->nodes[node].path;
+    return wanted_index != SUBTREE_NONE ? plan->wanted->nodes[wanted_index].path
+                                        : plan->current->nodes[node].path;
 }
 
 /* Adds a check of an existing node. The transaction fails if the node's inode number is gone or its data version has
  * changed. */
 static void guard(struct plan *plan, size_t node)
 {
-    const Wire__Attr *attr = &plan->today->nodes[node].attr;
+    const Wire__Attr *attr = &plan->current->nodes[node].attr;
 
     plan_add(plan, node,
              PART(CHECK, Check, check, .at = AT_INO(attr->ino), .if_version = true,
@@ -132,26 +133,26 @@ static void guard(struct plan *plan, size_t node)
 
 static const char *name_of(const struct plan *plan, const struct subtree_node *node)
 {
-    return strrchr(node->parent == SUBTREE_NONE ? plan->today->top : node->path, '/') + 1;
+    return strrchr(node->parent == SUBTREE_NONE ? plan->current->top : node->path, '/') + 1;
 }
 
 static void make_model(struct plan *plan)
 {
-    plan->count = plan->today->count;
+    plan->count = plan->current->count;
     for (size_t i = 0; i < plan->count; i++) {
-        const struct subtree_node *node = &plan->today->nodes[i];
+        const struct subtree_node *node = &plan->current->nodes[i];
         plan->nodes[i] = (struct plan_node){.parent = node->parent,
                                             .name = name_of(plan, node),
-                                            .past = SUBTREE_NONE,
+                                            .wanted = SUBTREE_NONE,
                                             .mode = node->attr.mode,
                                             .uid = node->attr.uid,
                                             .gid = node->attr.gid,
                                             .passes_acl = node->attr.has_xattrs};
     }
-    for (size_t i = 0; i < plan->past->count; i++) {
-        plan->node_of[i] = plan->matches[i].today;
+    for (size_t i = 0; i < plan->wanted->count; i++) {
+        plan->node_of[i] = plan->matches[i].current;
         if (plan->node_of[i] != SUBTREE_NONE) {
-            plan->nodes[plan->node_of[i]].past = i;
+            plan->nodes[plan->node_of[i]].wanted = i;
         }
     }
 }
@@ -166,15 +167,15 @@ static bool is_file_or_link(const struct subtree_node *node)
 /* Marks the unneeded nodes whose name goes to a new node, if one of the two is a symlink. */
 static void mark_switched(struct plan *plan)
 {
-    for (size_t i = 0; !plan->removes_first && i < plan->past->count; i++) {
-        const struct subtree_node *wanted = &plan->past->nodes[i];
-        const struct restore_match *match = &plan->matches[i];
-        bool is_new = match->today == SUBTREE_NONE && match->first == i && !match->is_skipped;
-        size_t found = is_new ? subtree_find(plan->today, wanted->path) : SUBTREE_NONE;
-        if (found == SUBTREE_NONE || plan->nodes[found].past != SUBTREE_NONE) {
+    for (size_t i = 0; !plan->removes_first && i < plan->wanted->count; i++) {
+        const struct subtree_node *wanted = &plan->wanted->nodes[i];
+        const struct plan_match *match = &plan->matches[i];
+        bool is_new = match->current == SUBTREE_NONE && match->first == i && !match->is_skipped;
+        size_t found = is_new ? subtree_find(plan->current, wanted->path) : SUBTREE_NONE;
+        if (found == SUBTREE_NONE || plan->nodes[found].wanted != SUBTREE_NONE) {
             continue;
         }
-        const struct subtree_node *old = &plan->today->nodes[found];
+        const struct subtree_node *old = &plan->current->nodes[found];
         plan->nodes[found].is_switched = !old->is_unrecorded && is_file_or_link(wanted) &&
                                          is_file_or_link(old) &&
                                          (wanted->attr.kind == WIRE__KIND__KIND_SYMLINK ||
@@ -186,7 +187,7 @@ static void mark_switched(struct plan *plan)
 /* True if the plan has yet to rename a new node over this current node. */
 static bool awaits_successor(const struct plan *plan, size_t index)
 {
-    return ((plan->local != NULL && plan->today->nodes[index].is_replaced) ||
+    return ((plan->local != NULL && plan->current->nodes[index].is_replaced) ||
             plan->nodes[index].is_switched) &&
            !plan->nodes[index].is_removed;
 }
@@ -200,7 +201,7 @@ static void mark_kept(struct plan *plan)
         nodes[i].is_kept = false;
     }
     for (size_t i = 0; i < plan->count; i++) {
-        if (nodes[i].past == SUBTREE_NONE && !plan->today->nodes[i].is_unrecorded &&
+        if (nodes[i].wanted == SUBTREE_NONE && !plan->current->nodes[i].is_unrecorded &&
             !awaits_successor(plan, i)) {
             continue;
         }
@@ -210,14 +211,14 @@ static void mark_kept(struct plan *plan)
     }
 }
 
-/* Removes the unneeded nodes, children first. Walking plan->today backwards gives that order even after some renames,
+/* Removes the unneeded nodes, children first. Walking plan->current backwards gives that order even after some renames,
  * because the plan never moves an unneeded node to another directory. */
 static void remove_unneeded(struct plan *plan)
 {
     mark_kept(plan);
-    for (size_t i = plan->today->count; plan->err == ERR_OK && i-- > 0;) {
+    for (size_t i = plan->current->count; plan->err == ERR_OK && i-- > 0;) {
         struct plan_node *node = &plan->nodes[i];
-        const Wire__Attr *attr = &plan->today->nodes[i].attr;
+        const Wire__Attr *attr = &plan->current->nodes[i].attr;
         if (node->is_kept || node->is_removed) {
             continue;
         }
@@ -231,13 +232,13 @@ static void remove_unneeded(struct plan *plan)
     }
 }
 
-/* Handles a current node that the restore does not reuse, and describes the outcome for the user. Normally the node has
+/* Handles a current node that the plan does not reuse, and describes the outcome for the user. Normally the node has
  * been removed. A directory stays if it contains unrecorded nodes, and any mode change by plan_permit is then undone.
- * The plan fails with ERR_NOT_EMPTY if a past node needs the name of a directory that stays. */
+ * The plan fails with ERR_NOT_EMPTY if a wanted node needs the name of a directory that stays. */
 static void finish_unneeded(struct plan *plan, size_t index)
 {
     const struct plan_node *node = &plan->nodes[index];
-    const struct subtree_node *today = &plan->today->nodes[index];
+    const struct subtree_node *current = &plan->current->nodes[index];
 
     if (node->is_removed) {
         plan_describe(plan, index, "removed");
@@ -246,16 +247,16 @@ static void finish_unneeded(struct plan *plan, size_t index)
     if (node->name == NULL) {
         (void)plan_check(plan, index, ERR_NOT_EMPTY);
     }
-    if (node->mode != today->attr.mode) {
+    if (node->mode != current->attr.mode) {
         plan_add(plan, index,
                  PART(SETATTR, Setattr, setattr, .at = PLAN_AT(plan, index, 0), .set_mode = true,
-                      .mode = today->attr.mode));
+                      .mode = current->attr.mode));
     }
-    if (!today->is_unrecorded) {
+    if (!current->is_unrecorded) {
         plan_describe(plan, index, "stays: it contains nodes that %sthe history does not cover",
-                      subtree_has_excludes(plan->today) ? "are excluded, or that " : "");
-    } else if (plan->local != NULL && !plan->today->keeps_others && today->attr.owner == 0 &&
-               subtree_is_dir(today) && !subtree_excludes(plan->today, today->path, true)) {
+                      subtree_has_excludes(plan->current) ? "are excluded, or that " : "");
+    } else if (plan->local != NULL && !plan->current->keeps_others && current->attr.owner == 0 &&
+               subtree_is_dir(current) && !subtree_excludes(plan->current, current->path, true)) {
         plan_describe(plan, index, "stays: it has its own history setting");
     }
 }
@@ -268,7 +269,7 @@ static void move(struct plan *plan, size_t index, size_t parent, const char *nam
 
     plan_permit(plan, node->parent, DIR_WRITE_BITS);
     plan_permit(plan, parent, DIR_WRITE_BITS);
-    if (parent != node->parent && subtree_is_dir(&plan->today->nodes[index])) {
+    if (parent != node->parent && subtree_is_dir(&plan->current->nodes[index])) {
         plan_permit(plan, index, S_IWUSR); /* Moving a directory changes its "..". */
     }
     guard(plan, index);
@@ -280,16 +281,16 @@ static void move(struct plan *plan, size_t index, size_t parent, const char *nam
                   .no_replace = true));
 }
 
-/* Returns the node that occupies the name of the node `past` in the directory `parent`, or SUBTREE_NONE. We check only
- * the node that had this name before the restore, because the plan moves no other node to the name. That node is no
+/* Returns the node that occupies the name of the node `wanted_index` in the directory `parent`, or SUBTREE_NONE. We check only
+ * the node that had this name before the plan, because the plan moves no other node to the name. That node is no
  * longer the occupant if the plan has moved or removed it. */
-static size_t find_occupant(struct plan *plan, size_t past, size_t parent)
+static size_t find_occupant(struct plan *plan, size_t wanted_index, size_t parent)
 {
-    const struct subtree_node *wanted = &plan->past->nodes[past];
-    size_t found = plan->today->count != 0 ? 0 : SUBTREE_NONE;
+    const struct subtree_node *wanted = &plan->wanted->nodes[wanted_index];
+    size_t found = plan->current->count != 0 ? 0 : SUBTREE_NONE;
 
-    if (past != 0) {
-        (void)plan_check(plan, parent, restore_match_child(plan->today, parent, wanted, &found));
+    if (wanted_index != 0) {
+        (void)plan_check(plan, parent, plan_match_child(plan->current, parent, wanted, &found));
     }
     if (found == SUBTREE_NONE) {
         return found;
@@ -306,36 +307,38 @@ static const char *relative(const struct subtree_node *node)
     return ctl_escape(node->path + 1, strlen(node->path + 1));
 }
 
-static void add_name(struct plan *plan, size_t past, size_t parent)
+static void add_name(struct plan *plan, size_t wanted_index, size_t parent)
 {
-    size_t first = plan->matches[past].first;
+    size_t first = plan->matches[wanted_index].first;
     size_t index = plan->count++;
 
-    plan->node_of[past] = index;
-    plan->nodes[index] = (struct plan_node){
-        .parent = parent, .name = name_of(plan, &plan->past->nodes[past]), .past = past};
+    plan->node_of[wanted_index] = index;
+    plan->nodes[index] =
+        (struct plan_node){.parent = parent,
+                           .name = name_of(plan, &plan->wanted->nodes[wanted_index]),
+                           .wanted = wanted_index};
     plan_permit(plan, parent, DIR_WRITE_BITS);
-    if (first == past) {
+    if (first == wanted_index) {
         plan_create(plan, index);
         return;
     }
     plan_add(plan, index,
              PART(LINK, Link, link, .at = PLAN_AT(plan, plan->node_of[first], 0),
                   .to = PLAN_AT(plan, index, 1)));
-    plan_describe(plan, index, "hard link to %s", relative(&plan->past->nodes[first]));
+    plan_describe(plan, index, "hard link to %s", relative(&plan->wanted->nodes[first]));
 }
 
-/* Creates the node `past` under a temporary name, and renames it over the current node `old`. */
-static void replace(struct plan *plan, size_t past, size_t old)
+/* Creates the node `wanted_index` under a temporary name, and renames it over the current node `old`. */
+static void replace(struct plan *plan, size_t wanted_index, size_t old)
 {
-    const struct subtree_node *today = &plan->today->nodes[old];
+    const struct subtree_node *current = &plan->current->nodes[old];
     size_t index = plan->count++;
 
-    plan->node_of[past] = index;
+    plan->node_of[wanted_index] = index;
     plan->nodes[index] =
         (struct plan_node){.parent = plan->nodes[old].parent,
-                           .past = past,
-                           .replaced = plan->nodes[old].is_switched ? NULL : today};
+                           .wanted = wanted_index,
+                           .replaced = plan->nodes[old].is_switched ? NULL : current};
     plan_permit(plan, plan->nodes[old].parent, DIR_WRITE_BITS);
     guard(plan, old);
     plan_create(plan, index);
@@ -345,32 +348,32 @@ static void replace(struct plan *plan, size_t past, size_t old)
     plan->nodes[index].name = plan->nodes[old].name;
     plan->nodes[index].is_mode_uncertain = true;
     plan->nodes[old].is_removed = true;
-    plan->lost_bytes += today->attr.links <= 1 ? today->attr.data_bytes : 0;
+    plan->lost_bytes += current->attr.links <= 1 ? current->attr.data_bytes : 0;
 }
 
-static void place(struct plan *plan, size_t past)
+static void place(struct plan *plan, size_t wanted_index)
 {
-    const struct subtree_node *wanted = &plan->past->nodes[past];
-    size_t parent = past != 0 ? plan->node_of[wanted->parent] : SUBTREE_NONE;
-    size_t node = plan->node_of[past];
+    const struct subtree_node *wanted = &plan->wanted->nodes[wanted_index];
+    size_t parent = wanted_index != 0 ? plan->node_of[wanted->parent] : SUBTREE_NONE;
+    size_t node = plan->node_of[wanted_index];
 
-    if (past != 0 && parent == SUBTREE_NONE) {
+    if (wanted_index != 0 && parent == SUBTREE_NONE) {
         return; /* The parent directory is not restored, so skip this name too. */
     }
-    size_t occupant = find_occupant(plan, past, parent);
-    if (plan->matches[past].is_skipped && plan->local != NULL) {
+    size_t occupant = find_occupant(plan, wanted_index, parent);
+    if (plan->matches[wanted_index].is_skipped && plan->local != NULL) {
         (void)plan_check(plan, occupant, ERR_NOT_EMPTY);
         return;
     }
-    if (plan->matches[past].is_skipped) {
+    if (plan->matches[wanted_index].is_skipped) {
         plan_describe(plan, occupant, "stays: %s",
-                      plan->today->nodes[occupant].attr.owner != 0
+                      plan->current->nodes[occupant].attr.owner != 0
                           ? "it is ephemeral now"
                           : "this history does not cover it");
         return;
     }
     if (occupant != SUBTREE_NONE && awaits_successor(plan, occupant)) {
-        replace(plan, past, occupant);
+        replace(plan, wanted_index, occupant);
         return;
     }
     if (occupant != SUBTREE_NONE && occupant != node) {
@@ -380,10 +383,10 @@ static void place(struct plan *plan, size_t past)
         plan->nodes[parent].gets_children = true;
     }
     if (node == SUBTREE_NONE) {
-        add_name(plan, past, parent);
+        add_name(plan, wanted_index, parent);
     } else if (node != occupant) {
         move(plan, node, parent, name_of(plan, wanted));
-        plan_describe(plan, node, "renamed back from %s", relative(&plan->today->nodes[node]));
+        plan_describe(plan, node, "renamed back from %s", relative(&plan->current->nodes[node]));
     }
 }
 
@@ -393,16 +396,16 @@ static void add_parts(struct plan *plan)
 {
     mark_switched(plan);
     remove_unneeded(plan);
-    for (size_t i = 0; plan->err == ERR_OK && i < plan->past->count; i++) {
+    for (size_t i = 0; plan->err == ERR_OK && i < plan->wanted->count; i++) {
         place(plan, i);
     }
     remove_unneeded(plan);
-    for (size_t i = plan->today->count; plan->err == ERR_OK && i-- > 0;) {
-        if (plan->nodes[i].past == SUBTREE_NONE) {
+    for (size_t i = plan->current->count; plan->err == ERR_OK && i-- > 0;) {
+        if (plan->nodes[i].wanted == SUBTREE_NONE) {
             finish_unneeded(plan, i);
         }
     }
-    for (size_t i = plan->past->count; plan->err == ERR_OK && i-- > 0;) {
+    for (size_t i = plan->wanted->count; plan->err == ERR_OK && i-- > 0;) {
         if (plan->matches[i].first == i) {
             plan_content(plan, plan->node_of[i]);
         }
@@ -413,8 +416,8 @@ static void add_parts(struct plan *plan)
  * if its other names are to be removed. */
 static bool must_stay_unchanged(const struct plan *plan, size_t index)
 {
-    return (plan->nodes[index].past != SUBTREE_NONE || plan->today->nodes[index].is_replaced) &&
-           !(plan->today->keeps_others && subtree_is_dir(&plan->today->nodes[index]));
+    return (plan->nodes[index].wanted != SUBTREE_NONE || plan->current->nodes[index].is_replaced) &&
+           !(plan->current->keeps_others && subtree_is_dir(&plan->current->nodes[index]));
 }
 
 /* Begins the transaction with plan->condition. For a `put`, checks of the nodes that it keeps follow, if they fit.
@@ -424,7 +427,7 @@ static void prepend_checks(struct plan *plan)
     struct buffer packed = plan->packed;
     struct buffer subjects = plan->subjects;
     bool guards_kept =
-        plan->local != NULL && plan->today->count + subjects.len / 8 < MULTI_PARTS_LIMIT;
+        plan->local != NULL && plan->current->count + subjects.len / 8 < MULTI_PARTS_LIMIT;
 
     plan->packed = (struct buffer){0};
     plan->subjects = (struct buffer){0};
@@ -432,8 +435,8 @@ static void prepend_checks(struct plan *plan)
         plan_add(plan, SUBTREE_NONE,
                  WIRE(Part, part, .body_case = WIRE__PART__BODY_CHECK, .check = plan->condition));
     }
-    for (size_t i = 0; guards_kept && i < plan->today->count; i++) {
-        const Wire__Attr *attr = &plan->today->nodes[i].attr;
+    for (size_t i = 0; guards_kept && i < plan->current->count; i++) {
+        const Wire__Attr *attr = &plan->current->nodes[i].attr;
         if (must_stay_unchanged(plan, i)) {
             plan_add(plan, i,
                      PART(CHECK, Check, check, .at = AT_INO(attr->ino), .azxid = attr->azxid));
@@ -449,13 +452,13 @@ static void prepend_checks(struct plan *plan)
 enum err plan_make(struct plan *plan)
 {
     plan->failed = SUBTREE_NONE;
-    plan->matches = calloc(plan->past->count + 1, sizeof *plan->matches);
-    plan->node_of = calloc(plan->past->count + 1, sizeof *plan->node_of);
-    plan->nodes = calloc(plan->past->count + plan->today->count + 1, sizeof *plan->nodes);
+    plan->matches = calloc(plan->wanted->count + 1, sizeof *plan->matches);
+    plan->node_of = calloc(plan->wanted->count + 1, sizeof *plan->node_of);
+    plan->nodes = calloc(plan->wanted->count + plan->current->count + 1, sizeof *plan->nodes);
     if (plan->matches == NULL || plan->node_of == NULL || plan->nodes == NULL) {
         return ERR_MEMORY;
     }
-    plan->err = restore_match(plan->past, plan->today, &plan->user, plan->matches);
+    plan->err = plan_match(plan->wanted, plan->current, &plan->user, plan->matches);
     if (plan->err == ERR_OK) {
         make_model(plan);
         add_parts(plan);
@@ -468,8 +471,8 @@ enum err plan_make(struct plan *plan)
 
 enum err plan_make_smaller(struct plan *plan)
 {
-    const struct plan empty = {.past = plan->past,
-                               .today = plan->today,
+    const struct plan empty = {.wanted = plan->wanted,
+                               .current = plan->current,
                                .local = plan->local,
                                .condition = plan->condition,
                                .user = plan->user,

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Plans the transaction that makes the current subtree ("today") equal to a past one. Each operation of the transaction
+ * Plans the transaction that makes the current subtree equal to a wanted one. Each operation of the transaction
  * is called a part. The plan keeps a model of the current nodes and applies each part to that model. This way, later
  * parts use the paths and modes that result from earlier parts.
  *
  * Before the transaction writes, renames or removes an existing node, it checks that node's inode number and data
  * version. So the transaction fails if somebody has written such a node since it was read.
  *
- * For `quorumctl put`, a local directory takes the place of the past. Its nodes already have the permissions that they are to
- * get. They have no other extended attributes, so those in the tree stay.
+ * The wanted subtree is a version of the history, or for `put` and `deploy` a local directory. Local nodes already have the
+ * permissions that they are to get. They have no other extended attributes, so those in the tree stay.
  */
 #pragma once
 
@@ -17,12 +17,12 @@
 #include "fs/ctl/plan/plan_match.h"
 
 /* One name in the plan's model of the subtree. The model begins with the current nodes, at the same indexes as in
- * plan->today. Nodes that the plan creates are appended. */
+ * plan->current. Nodes that the plan creates are appended. */
 struct plan_node {
     size_t parent;    /* SUBTREE_NONE stands for the parent directory of the subtree */
     const char *name; /* NULL while the node has a temporary name */
-    /* index of the past node that this node becomes; SUBTREE_NONE if it is to be removed */
-    size_t past;
+    /* index of the wanted node that this node becomes; SUBTREE_NONE if it is to be removed */
+    size_t wanted;
     const struct subtree_node
         *replaced; /* for `put`: the file that this new node is renamed over */
     uint32_t mode;
@@ -38,24 +38,24 @@ struct plan_node {
     struct buffer why;  /* text that tells the user what happens to this name; may be empty */
 };
 
-/* Decides whether `today` may become like `wanted`. Prints the reason if it may not. It may first change modes in `wanted`,
- * and mark nodes of `today` as unrecorded. */
-typedef bool plan_guard(void *arg, struct subtree *wanted, struct subtree *today);
+/* Decides whether `current` may become like `wanted`. Prints the reason if it may not. It may first change modes in `wanted`,
+ * and mark nodes of `current` as unrecorded. */
+typedef bool plan_guard(void *arg, struct subtree *wanted, struct subtree *current);
 
 /* The caller sets the fields before `matches` and zeroes the rest. */
 struct plan {
-    struct subtree *past; /* if it is empty, the plan removes `today` */
-    struct subtree *today;
-    struct local_tree *local; /* for `put`: the directory whose subtree is `past`; else NULL */
+    struct subtree *wanted; /* if it is empty, the plan removes `current` */
+    struct subtree *current;
+    struct local_tree *local; /* for `put`: the directory whose subtree is `wanted`; else NULL */
     /* If not NULL, the transaction begins with this check. A plan without changes has no transaction. */
     Wire__CheckOp *condition;
     bool shows_modes; /* the line of each new file has its mode */
-    struct restore_user user;
-    bool is_old;        /* the ensemble is below FEATURE_RESTORES */
-    bool removes_first; /* no name is replaced by a rename, which needs room in a quota */
-    Wire__Attr above;   /* attributes of the parent directory of the subtree */
-    struct restore_match *matches; /* one element for each node of `past` */
-    size_t *node_of;               /* for each node of `past`: the index of its node in the model */
+    struct plan_user user;
+    bool is_old;                /* the ensemble is below FEATURE_RESTORES */
+    bool removes_first;         /* no name is replaced by a rename, which needs room in a quota */
+    Wire__Attr above;           /* attributes of the parent directory of the subtree */
+    struct plan_match *matches; /* one element for each node of `wanted` */
+    size_t *node_of;            /* for each node of `wanted`: the index of its node in the model */
     struct plan_node *nodes;
     size_t count;
     struct buffer packed;    /* the MultiOp */
@@ -82,7 +82,7 @@ void plan_done(struct plan *plan);
 /* Makes the plan again, with `removes_first`. Fails like plan_make, or with ERR_QUOTA if that changes nothing. */
 enum err plan_make_smaller(struct plan *plan);
 
-/* Returns the path to show for a node. This is the node's past path, or its current path if there is no past path. The
+/* Returns the path to show for a node. This is the node's wanted path, or its current path if there is no wanted path. The
  * result is relative to the root of the subtree. */
 const char *plan_path(const struct plan *plan, size_t node);
 
@@ -148,8 +148,8 @@ void plan_permit(struct plan *plan, size_t node, uint32_t bits);
 
 /* ---- plan_content.c ---- */
 
-/* Adds the operation that recreates a past node. The model says where the node is created. */
+/* Adds the operation that recreates a wanted node. The model says where the node is created. */
 void plan_create(struct plan *plan, size_t index);
 
-/* Adds operations to the transaction that restore a node's past data, owner, attributes and mode. */
+/* Adds operations to the transaction that give a node its wanted data, owner, attributes and mode. */
 void plan_content(struct plan *plan, size_t index);

@@ -28,18 +28,17 @@ struct content {
     struct plan *plan;
     size_t index;
     struct plan_node *node;
-    const struct subtree_node *past;
-    const struct subtree_node *today; /* NULL if the plan creates the node */
+    const struct subtree_node *wanted;
+    const struct subtree_node *current; /* NULL if the plan creates the node */
     /* True if a planned write or chown will clear the node's set-user-ID bit and file capabilities. */
     bool loses_privileges;
-    bool changes_kind; /* the node becomes another kind of node */
-    struct permissions
-        permissions; /* those of the past, narrowed if the group cannot be restored */
+    bool changes_kind;              /* the node becomes another kind of node */
+    struct permissions permissions; /* the wanted ones, narrowed if the group cannot be restored */
 };
 
 static bool is_new(const struct content *content)
 {
-    return content->today == NULL;
+    return content->current == NULL;
 }
 
 /* True if the user has the permissions of the node's owner. */
@@ -53,7 +52,7 @@ static bool is_own(const struct content *content)
 static Wire__Address address_of(const struct content *content)
 {
     return is_new(content) ? *PLAN_AT(content->plan, content->index, 0)
-                           : *AT_INO(content->today->attr.ino);
+                           : *AT_INO(content->current->attr.ino);
 }
 
 static void add_setattr(const struct content *content, Wire__SetattrOp *op)
@@ -75,23 +74,23 @@ static bool copies_nodes(const struct plan *plan)
 /* Sets `path` to the node's path in the past, and returns its address. */
 static Wire__Address past_address(struct plan *plan, size_t index, struct buffer *path)
 {
-    (void)plan_check(plan, index, subtree_join(plan->past->top, plan_path(plan, index), path));
-    return *AT_PAST(path->data, path->len, plan->past->zxid);
+    (void)plan_check(plan, index, subtree_join(plan->wanted->top, plan_path(plan, index), path));
+    return *AT_PAST(path->data, path->len, plan->wanted->zxid);
 }
 
 /* ---- the source of data ---- */
 
-/* Where an operation gets the past data of a node. If neither field is set, it copies the data from the history. */
+/* Where an operation gets the wanted data of a node. If neither field is set, it copies the data from the history. */
 struct source {
-    uint32_t chunks;     /* if not 0, the data is in the upload of the past node */
+    uint32_t chunks;     /* if not 0, the data is in the upload of the wanted node */
     struct buffer bytes; /* the data of a local file */
 };
 
 static struct source choose_source(struct plan *plan, size_t index, bool may_upload)
 {
     struct plan_node *node = &plan->nodes[index];
-    struct subtree_node *past = &plan->past->nodes[node->past];
-    uint64_t bytes = past->attr.kind <= WIRE__KIND__KIND_DIR ? past->attr.data_bytes : 0;
+    struct subtree_node *wanted = &plan->wanted->nodes[node->wanted];
+    uint64_t bytes = wanted->attr.kind <= WIRE__KIND__KIND_DIR ? wanted->attr.data_bytes : 0;
     struct source source = {.chunks = 0};
 
     node->needs_upload =
@@ -99,7 +98,7 @@ static struct source choose_source(struct plan *plan, size_t index, bool may_upl
         (bytes > CARRIED_FILE_BYTES_MAX || plan->carried_bytes + bytes > CARRIED_BYTES_MAX);
     if (node->needs_upload) {
         source.chunks = (uint32_t)howmany(bytes, DATA_CHUNK_BYTES);
-        past->upload = past->upload != 0 ? past->upload : ++plan->today->ctl->last_upload;
+        wanted->upload = wanted->upload != 0 ? wanted->upload : ++plan->current->ctl->last_upload;
         plan->uploaded_bytes += bytes;
         (void)plan_check(plan, SUBTREE_NONE,
                          plan->uploaded_bytes > COPY_BYTES_MAX ? ERR_TOO_BIG : ERR_OK);
@@ -107,8 +106,8 @@ static struct source choose_source(struct plan *plan, size_t index, bool may_upl
     }
     plan->carried_bytes += bytes;
     if (plan->local != NULL && bytes != 0) {
-        (void)uv_run(&plan->today->ctl->loop, UV_RUN_NOWAIT); /* keeps the session alive */
-        (void)plan_check(plan, index, local_tree_chunk(plan->local, past, 0, &source.bytes));
+        (void)uv_run(&plan->current->ctl->loop, UV_RUN_NOWAIT); /* keeps the session alive */
+        (void)plan_check(plan, index, local_tree_chunk(plan->local, wanted, 0, &source.bytes));
     }
     return source;
 }
@@ -116,23 +115,23 @@ static struct source choose_source(struct plan *plan, size_t index, bool may_upl
 /* ---- new nodes ---- */
 
 /* True if the operation that creates the node also gives it its data. A new directory cannot take an upload. */
-static bool is_created_with_data(const struct plan *plan, const struct subtree_node *past)
+static bool is_created_with_data(const struct plan *plan, const struct subtree_node *wanted)
 {
-    return copies_nodes(plan) || (plan->local != NULL && past->attr.kind != WIRE__KIND__KIND_DIR);
+    return copies_nodes(plan) || (plan->local != NULL && wanted->attr.kind != WIRE__KIND__KIND_DIR);
 }
 
 /* Predicts the owner and mode that the replicas will assign to a new node. Stores both in the plan's model. */
-static void predict_permissions(const struct plan *plan, const struct subtree_node *past,
+static void predict_permissions(const struct plan *plan, const struct subtree_node *wanted,
                                 struct plan_node *node)
 {
-    const struct restore_user *user = &plan->user;
+    const struct plan_user *user = &plan->user;
     const struct plan_node *dir = node->parent != SUBTREE_NONE ? &plan->nodes[node->parent] : NULL;
 
-    node->uid = user->is_root ? past->attr.uid : user->uid;
-    node->gid = user->is_root ? past->attr.gid : user->gid;
-    node->mode = past->attr.mode & ~SET_ID_BITS;
-    if (!user->is_root && past->attr.kind <= WIRE__KIND__KIND_DIR) {
-        node->mode |= subtree_is_dir(past) ? S_IRWXU : S_IRUSR | S_IWUSR;
+    node->uid = user->is_root ? wanted->attr.uid : user->uid;
+    node->gid = user->is_root ? wanted->attr.gid : user->gid;
+    node->mode = wanted->attr.mode & ~SET_ID_BITS;
+    if (!user->is_root && wanted->attr.kind <= WIRE__KIND__KIND_DIR) {
+        node->mode |= subtree_is_dir(wanted) ? S_IRWXU : S_IRUSR | S_IWUSR;
     }
     bool passes_group = ((dir != NULL ? dir->mode : plan->above.mode) & S_ISGID) != 0;
     if (passes_group) {
@@ -140,9 +139,9 @@ static void predict_permissions(const struct plan *plan, const struct subtree_no
     }
     if (!copies_nodes(plan)) {
         node->passes_acl = dir != NULL ? dir->passes_acl : plan->above.has_xattrs;
-        node->is_mode_uncertain = past->attr.kind == WIRE__KIND__KIND_PLAIN;
+        node->is_mode_uncertain = wanted->attr.kind == WIRE__KIND__KIND_PLAIN;
     }
-    if (passes_group && past->attr.kind == WIRE__KIND__KIND_DIR) {
+    if (passes_group && wanted->attr.kind == WIRE__KIND__KIND_DIR) {
         node->mode |= S_ISGID;
     }
 }
@@ -155,17 +154,18 @@ static void add_create(struct plan *plan, size_t index, Wire__CreateOp *op)
 /* Adds a create for replicas that cannot copy a node. */
 static void add_old_create(struct plan *plan, size_t index, Wire__CreateOp op)
 {
-    const struct subtree_node *past = &plan->past->nodes[plan->nodes[index].past];
+    const struct subtree_node *wanted = &plan->wanted->nodes[plan->nodes[index].wanted];
     Wire__Answer *xattrs = NULL;
 
     /* A mount would show a new KIND_PLAIN node without data as a directory. An empty file is therefore created as
      * KIND_FILE. */
-    if (op.kind == WIRE__KIND__KIND_PLAIN && !subtree_is_dir(past) && past->attr.data_bytes == 0) {
+    if (op.kind == WIRE__KIND__KIND_PLAIN && !subtree_is_dir(wanted) &&
+        wanted->attr.data_bytes == 0) {
         op.kind = WIRE__KIND__KIND_FILE;
         op.container = false;
         op.ttl_ms = 0;
     }
-    if (plan_check(plan, index, subtree_xattrs(plan->past, past, &xattrs))) {
+    if (plan_check(plan, index, subtree_xattrs(plan->wanted, wanted, &xattrs))) {
         op.acl = xattrs->acl_of_mode ? wire_bytes(NULL, 0) : xattrs->acl;
         add_create(plan, index, &op);
     }
@@ -174,13 +174,13 @@ static void add_old_create(struct plan *plan, size_t index, Wire__CreateOp op)
 
 static void add_create_with_data(struct plan *plan, size_t index, Wire__CreateOp op)
 {
-    const struct subtree_node *past = &plan->past->nodes[plan->nodes[index].past];
+    const struct subtree_node *wanted = &plan->wanted->nodes[plan->nodes[index].wanted];
     struct source source = choose_source(plan, index, op.kind != WIRE__KIND__KIND_DIR);
     struct buffer path = {0};
     Wire__Address from = past_address(plan, index, &path);
 
     op.from = copies_nodes(plan) ? &from : NULL;
-    op.upload = source.chunks != 0 ? past->upload : 0;
+    op.upload = source.chunks != 0 ? wanted->upload : 0;
     op.upload_parts = source.chunks;
     op.data = source.bytes.len != 0 ? wire_bytes(source.bytes.data, source.bytes.len) : op.data;
     add_create(plan, index, &op);
@@ -191,18 +191,18 @@ static void add_create_with_data(struct plan *plan, size_t index, Wire__CreateOp
 void plan_create(struct plan *plan, size_t index)
 {
     struct plan_node *node = &plan->nodes[index];
-    const struct subtree_node *past = &plan->past->nodes[node->past];
-    const Wire__Attr *attr = &past->attr;
-    const char *target = past->target != NULL ? past->target : "";
+    const struct subtree_node *wanted = &plan->wanted->nodes[node->wanted];
+    const Wire__Attr *attr = &wanted->attr;
+    const char *target = wanted->target != NULL ? wanted->target : "";
 
-    predict_permissions(plan, past, node);
+    predict_permissions(plan, wanted, node);
     Wire__CreateOp *op = WIRE(
         CreateOp, create_op, .at = PLAN_AT(plan, index, 0), .kind = attr->kind, .mode = node->mode,
         .uid = node->uid, .gid = node->gid, .rdev = attr->rdev, .data = wire_text(target),
         .container = attr->container, .ttl_ms = attr->ttl_ms, .null_data = attr->null_data);
     if (plan->is_old) {
         add_old_create(plan, index, *op);
-    } else if (is_created_with_data(plan, past)) {
+    } else if (is_created_with_data(plan, wanted)) {
         add_create_with_data(plan, index, *op);
     } else {
         add_create(plan, index, op);
@@ -210,41 +210,41 @@ void plan_create(struct plan *plan, size_t index)
     plan_describe(plan, index, "created");
     if (attr->kind > WIRE__KIND__KIND_DIR) {
         plan_describe(plan, index, "%s", word_of_kind(attr->kind));
-    } else if (!subtree_is_dir(past)) {
+    } else if (!subtree_is_dir(wanted)) {
         plan_describe(plan, index, "%" PRIu64 " byte%s", attr->data_bytes,
                       attr->data_bytes == 1 ? "" : "s");
     }
-    if (plan->shows_modes && past->target == NULL) {
+    if (plan->shows_modes && wanted->target == NULL) {
         plan_describe(plan, index, "mode %04o", (unsigned)attr->mode);
     }
 }
 
 /* ---- data ---- */
 
-/* True if the node already has its past data. Compares the data itself only if sizes and versions are inconclusive. A
+/* True if the node already has its wanted data. Compares the data itself only if sizes and versions are inconclusive. A
  * file counts as different if the user lacks read permission. */
-static bool has_past_data(const struct content *content)
+static bool has_wanted_data(const struct content *content)
 {
     struct plan *plan = content->plan;
     struct buffer old = {0};
     struct buffer now = {0};
-    uint64_t bytes = content->past->attr.data_bytes;
+    uint64_t bytes = content->wanted->attr.data_bytes;
 
     if (is_new(content)) {
-        return bytes == 0 || is_created_with_data(plan, content->past);
+        return bytes == 0 || is_created_with_data(plan, content->wanted);
     }
-    if (bytes != content->today->attr.data_bytes) {
+    if (bytes != content->current->attr.data_bytes) {
         return false;
     }
-    if (bytes == 0 || subtree_is_same_version(content->past, content->today)) {
+    if (bytes == 0 || subtree_is_same_version(content->wanted, content->current)) {
         return true;
     }
     if (plan->local != NULL) {
         return false; /* `put` has compared the data already. */
     }
-    enum err err = subtree_data(plan->past, content->past, &old);
+    enum err err = subtree_data(plan->wanted, content->wanted, &old);
     if (err == ERR_OK) {
-        err = subtree_data(plan->today, content->today, &now);
+        err = subtree_data(plan->current, content->current, &now);
     }
     bool is_equal = err == ERR_OK && old.len == now.len && memcmp(old.data, now.data, old.len) == 0;
     (void)plan_check(plan, content->index, err == ERR_ACCESS ? ERR_OK : err);
@@ -256,10 +256,10 @@ static bool has_past_data(const struct content *content)
 static void restore_data(struct content *content)
 {
     struct plan *plan = content->plan;
-    const Wire__Attr *attr = &content->past->attr;
+    const Wire__Attr *attr = &content->wanted->attr;
     struct buffer path = {0};
 
-    if (attr->kind > WIRE__KIND__KIND_DIR || has_past_data(content)) {
+    if (attr->kind > WIRE__KIND__KIND_DIR || has_wanted_data(content)) {
         return;
     }
     plan_permit(plan, content->index, S_IWUSR);
@@ -271,17 +271,17 @@ static void restore_data(struct content *content)
              PART(WRITE, Write, write, .at = &at, .truncate = true,
                   .from = is_copied ? &from : NULL,
                   .append = wire_bytes(source.bytes.data, source.bytes.len),
-                  .upload = source.chunks != 0 ? content->past->upload : 0,
+                  .upload = source.chunks != 0 ? content->wanted->upload : 0,
                   .upload_parts = source.chunks, .null_data = attr->null_data,
                   .same_face = plan->local != NULL, .if_version = !is_new(content),
-                  .version = is_new(content) ? 0 : content->today->attr.version));
+                  .version = is_new(content) ? 0 : content->current->attr.version));
     buffer_done(&source.bytes);
     buffer_done(&path);
     content->loses_privileges = true;
     if (!is_new(content)) {
-        plan->lost_bytes += content->today->attr.data_bytes;
+        plan->lost_bytes += content->current->attr.data_bytes;
         plan_describe(plan, content->index, "%" PRIu64 " -> %" PRIu64 " bytes",
-                      content->today->attr.data_bytes, attr->data_bytes);
+                      content->current->attr.data_bytes, attr->data_bytes);
     }
 }
 
@@ -290,25 +290,25 @@ static void restore_data(struct content *content)
 /* True if the node differs in a way that decides what ZooKeeper clients can do with it, or how mounts show it. */
 static bool is_other_kind(const struct content *content)
 {
-    const Wire__Attr *past = &content->past->attr;
-    const Wire__Attr *today = &content->today->attr;
+    const Wire__Attr *wanted = &content->wanted->attr;
+    const Wire__Attr *current = &content->current->attr;
 
-    return past->kind != today->kind || past->container != today->container ||
-           past->ttl_ms != today->ttl_ms ||
-           (subtree_is_dir(content->past) != subtree_is_dir(content->today) &&
-            past->face != today->face);
+    return wanted->kind != current->kind || wanted->container != current->container ||
+           wanted->ttl_ms != current->ttl_ms ||
+           (subtree_is_dir(content->wanted) != subtree_is_dir(content->current) &&
+            wanted->face != current->face);
 }
 
-/* True if the node has taken the place of the past node, and might repeat its version or sequence numbers. */
+/* True if the node has taken the place of the wanted node, and might repeat its version or sequence numbers. */
 static bool has_lower_counters(const struct content *content)
 {
-    const Wire__Attr *past = &content->past->attr;
-    const Wire__Attr *today = &content->today->attr;
+    const Wire__Attr *wanted = &content->wanted->attr;
+    const Wire__Attr *current = &content->current->attr;
 
-    return past->ino != today->ino &&
+    return wanted->ino != current->ino &&
            (content->node->gets_children ||
-            (past->kind == WIRE__KIND__KIND_PLAIN &&
-             (content->loses_privileges || node_creates(today) < node_creates(past))));
+            (wanted->kind == WIRE__KIND__KIND_PLAIN &&
+             (content->loses_privileges || node_creates(current) < node_creates(wanted))));
 }
 
 static void restore_kind(struct content *content)
@@ -320,7 +320,7 @@ static void restore_kind(struct content *content)
         return;
     }
     content->changes_kind =
-        is_other_kind(content) && is_own(content) && content->past->attr.links <= 1;
+        is_other_kind(content) && is_own(content) && content->wanted->attr.links <= 1;
     if (!content->changes_kind && !has_lower_counters(content)) {
         return;
     }
@@ -329,7 +329,7 @@ static void restore_kind(struct content *content)
     buffer_done(&path);
     if (content->changes_kind) {
         plan_describe(plan, content->index, "kind of node");
-    } else if (node_creates(&content->today->attr) < node_creates(&content->past->attr) &&
+    } else if (node_creates(&content->current->attr) < node_creates(&content->wanted->attr) &&
                !content->node->gets_children) {
         plan_describe(plan, content->index, "sequence counter");
     }
@@ -339,14 +339,14 @@ static void restore_kind(struct content *content)
 static void continue_displaced(const struct content *content)
 {
     const struct plan *plan = content->plan;
-    size_t displaced = subtree_find(plan->today, content->past->path);
+    size_t displaced = subtree_find(plan->current, content->wanted->path);
 
     if (displaced == SUBTREE_NONE || displaced == content->index || !copies_nodes(plan) ||
-        !subtree_is_dir(content->past) || !is_own(content)) {
+        !subtree_is_dir(content->wanted) || !is_own(content)) {
         return;
     }
-    uint32_t creates = node_creates(&plan->today->nodes[displaced].attr);
-    if (creates > node_creates(&(is_new(content) ? content->past : content->today)->attr)) {
+    uint32_t creates = node_creates(&plan->current->nodes[displaced].attr);
+    if (creates > node_creates(&(is_new(content) ? content->wanted : content->current)->attr)) {
         add_setattr(content, WIRE(SetattrOp, setattr_op, .creates_min = creates));
     }
 }
@@ -356,8 +356,8 @@ static void continue_displaced(const struct content *content)
 /* Restores the owner and the group if the user is allowed to set them. cp -p does the same. */
 static void restore_owner(struct content *content)
 {
-    const struct restore_user *user = &content->plan->user;
-    const Wire__Attr *attr = &content->past->attr;
+    const struct plan_user *user = &content->plan->user;
+    const Wire__Attr *attr = &content->wanted->attr;
     struct plan_node *node = content->node;
     bool may_set_gid =
         user->is_root || (is_own(content) && posix_user_is_member(POSIX_USER(user), attr->gid));
@@ -373,7 +373,7 @@ static void restore_owner(struct content *content)
     }
     if ((sets_uid || sets_gid) && !is_new(content)) {
         plan_describe(content->plan, content->index, "owner %u:%u -> %u:%u",
-                      content->today->attr.uid, content->today->attr.gid, node->uid, node->gid);
+                      content->current->attr.uid, content->current->attr.gid, node->uid, node->gid);
     }
     if (content->plan->local == NULL && (node->uid != attr->uid || node->gid != attr->gid)) {
         plan_describe(content->plan, content->index, "only root can restore the owner %u:%u",
@@ -427,22 +427,22 @@ static bool is_access_acl(const Wire__Xattr *xattr)
 }
 
 /* Adds the operations that restore the extended attributes, except the access ACL. Returns true if at least one
- * attribute is changed. `today` is NULL for a new node. */
-static bool add_xattrs(const struct content *content, const Wire__Answer *past,
-                       const Wire__Answer *today)
+ * attribute is changed. `current` is NULL for a new node. */
+static bool add_xattrs(const struct content *content, const Wire__Answer *wanted,
+                       const Wire__Answer *current)
 {
     bool changes = false;
 
-    for (size_t i = 0; today != NULL && i < today->n_xattrs; i++) {
-        const Wire__Xattr *xattr = today->xattrs[i];
-        if (subtree_find_xattr(past, xattr->name) == NULL && !is_cleared(content, xattr) &&
+    for (size_t i = 0; current != NULL && i < current->n_xattrs; i++) {
+        const Wire__Xattr *xattr = current->xattrs[i];
+        if (subtree_find_xattr(wanted, xattr->name) == NULL && !is_cleared(content, xattr) &&
             !is_access_acl(xattr)) {
             changes = add_xattr(content, xattr->name, NULL) || changes;
         }
     }
-    for (size_t i = 0; i < past->n_xattrs; i++) {
-        const Wire__Xattr *xattr = past->xattrs[i];
-        if ((today == NULL || !subtree_has_xattr(today, xattr) || is_cleared(content, xattr)) &&
+    for (size_t i = 0; i < wanted->n_xattrs; i++) {
+        const Wire__Xattr *xattr = wanted->xattrs[i];
+        if ((current == NULL || !subtree_has_xattr(current, xattr) || is_cleared(content, xattr)) &&
             !is_access_acl(xattr)) {
             changes = add_xattr(content, xattr->name, &xattr->value) || changes;
         }
@@ -460,7 +460,7 @@ static void keep_xattrs(const struct content *content)
     if (replaced == NULL || !replaced->attr.has_xattrs) {
         return;
     }
-    enum err err = subtree_xattrs(content->plan->today, replaced, &old);
+    enum err err = subtree_xattrs(content->plan->current, replaced, &old);
     (void)plan_check(content->plan, content->index, err == ERR_ACCESS ? ERR_OK : err);
     for (size_t i = 0; old != NULL && i < old->n_xattrs; i++) {
         const Wire__Xattr *xattr = old->xattrs[i];
@@ -471,69 +471,69 @@ static void keep_xattrs(const struct content *content)
     ctl_free(old);
 }
 
-static void restore_zookeeper_acl(const struct content *content, const Wire__Answer *past)
+static void restore_zookeeper_acl(const struct content *content, const Wire__Answer *wanted)
 {
     add_setattr(content, WIRE(SetattrOp, setattr_op, .set_acl = true,
-                              .acl = past->acl_of_mode ? wire_bytes(NULL, 0) : past->acl));
+                              .acl = wanted->acl_of_mode ? wire_bytes(NULL, 0) : wanted->acl));
     content->node->is_mode_uncertain = true;
     if (!content->changes_kind) {
         plan_describe(content->plan, content->index, "ZooKeeper ACL");
     }
 }
 
-/* True if the node's attributes show that it has its past ACLs and extended attributes. */
-static bool has_past_xattrs(const struct content *content)
+/* True if the node's attributes show that it has its wanted ACLs and extended attributes. */
+static bool has_wanted_xattrs(const struct content *content)
 {
-    const Wire__Attr *past = &content->past->attr;
+    const Wire__Attr *wanted = &content->wanted->attr;
 
     if (is_new(content)) {
-        return !past->has_xattrs;
+        return !wanted->has_xattrs;
     }
-    const Wire__Attr *today = &content->today->attr;
+    const Wire__Attr *current = &content->current->attr;
     /* A renamed file can inherit a ZooKeeper ACL without a new aversion. */
-    bool has_same_acl = past->ino == today->ino && past->aversion == today->aversion &&
+    bool has_same_acl = wanted->ino == current->ino && wanted->aversion == current->aversion &&
                         !content->changes_kind &&
-                        strcmp(content->past->path, content->today->path) == 0;
-    return subtree_is_unchanged(content->past, content->today) ||
-           (has_same_acl && !past->has_xattrs && !today->has_xattrs);
+                        strcmp(content->wanted->path, content->current->path) == 0;
+    return subtree_is_unchanged(content->wanted, content->current) ||
+           (has_same_acl && !wanted->has_xattrs && !current->has_xattrs);
 }
 
 static void restore_xattrs(const struct content *content)
 {
     struct plan *plan = content->plan;
-    Wire__Answer *past = NULL;
-    Wire__Answer *today = NULL;
+    Wire__Answer *wanted = NULL;
+    Wire__Answer *current = NULL;
 
     if (plan->local != NULL) {
         keep_xattrs(content);
         return;
     }
-    if (is_new(content) && content->node->passes_acl && subtree_is_dir(content->past)) {
+    if (is_new(content) && content->node->passes_acl && subtree_is_dir(content->wanted)) {
         (void)add_xattr(content, wire_text(POSIX_ACL_DEFAULT), NULL);
     }
-    if (has_past_xattrs(content)) {
+    if (has_wanted_xattrs(content)) {
         return;
     }
-    enum err err = subtree_xattrs(plan->past, content->past, &past);
+    enum err err = subtree_xattrs(plan->wanted, content->wanted, &wanted);
     if (err == ERR_OK && !is_new(content)) {
-        err = subtree_xattrs(plan->today, content->today, &today);
+        err = subtree_xattrs(plan->current, content->current, &current);
     }
-    if (err == ERR_OK && add_xattrs(content, past, today) && !is_new(content)) {
+    if (err == ERR_OK && add_xattrs(content, wanted, current) && !is_new(content)) {
         plan_describe(plan, content->index, "attributes");
     }
-    if (err == ERR_OK && today != NULL &&
-        (content->changes_kind || !subtree_has_same_acl(past, today))) {
-        restore_zookeeper_acl(content, past);
+    if (err == ERR_OK && current != NULL &&
+        (content->changes_kind || !subtree_has_same_acl(wanted, current))) {
+        restore_zookeeper_acl(content, wanted);
     }
-    /* The current mode might deny even the owner read access to the node's attributes. The restore must still work,
-     * because the owner is allowed to change the mode. So set all past attributes without comparing them. */
-    if (err == ERR_ACCESS && past != NULL && is_own(content)) {
+    /* The current mode might deny even the owner read access to the node's attributes. The plan must still work,
+     * because the owner is allowed to change the mode. So set all wanted attributes without comparing them. */
+    if (err == ERR_ACCESS && wanted != NULL && is_own(content)) {
         err = ERR_OK;
-        (void)add_xattrs(content, past, NULL);
+        (void)add_xattrs(content, wanted, NULL);
     }
     (void)plan_check(plan, content->index, err);
-    ctl_free(past);
-    ctl_free(today);
+    ctl_free(wanted);
+    ctl_free(current);
 }
 
 /* ---- ACL and mode ---- */
@@ -541,16 +541,16 @@ static void restore_xattrs(const struct content *content)
 /* True if the node lacks its ACL, or might have inherited another one. */
 static bool needs_acl(const struct content *content)
 {
-    struct permissions today;
+    struct permissions current;
 
-    if (content->past->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+    if (content->wanted->attr.kind == WIRE__KIND__KIND_SYMLINK) {
         return false;
     }
     if (is_new(content)) {
         return content->node->passes_acl || permissions_has_acl(&content->permissions);
     }
-    permissions_init(&today, content->today);
-    return !permissions_has_same_acl(&today, &content->permissions);
+    permissions_init(&current, content->current);
+    return !permissions_has_same_acl(&current, &content->permissions);
 }
 
 /* Call this after restore_xattrs, because the ACL can remove the write permission that `user.*` attributes need. */
@@ -572,7 +572,7 @@ static void restore_acl(const struct content *content)
 
 static void restore_mode(const struct content *content)
 {
-    const Wire__Attr *attr = &content->past->attr;
+    const Wire__Attr *attr = &content->wanted->attr;
     const struct plan_node *node = content->node;
     uint32_t mode = attr->mode;
 
@@ -580,13 +580,13 @@ static void restore_mode(const struct content *content)
         return;
     }
     /* Drop the set-ID bits if the owner or the group could not be restored. Otherwise the file would run as a different
-     * user or group than it did in the past. */
-    if (!subtree_is_dir(content->past) && (node->uid != attr->uid || node->gid != attr->gid)) {
+     * user or group than wanted. */
+    if (!subtree_is_dir(content->wanted) && (node->uid != attr->uid || node->gid != attr->gid)) {
         mode &= ~SET_ID_BITS;
     }
     if (!is_new(content) && !content->changes_kind &&
-        content->today->attr.kind == WIRE__KIND__KIND_DIR) {
-        mode = subtree_shown_mode(content->past);
+        content->current->attr.kind == WIRE__KIND__KIND_DIR) {
+        mode = subtree_shown_mode(content->wanted);
     }
     mode &= content->permissions.mode;
     bool is_uncertain =
@@ -594,9 +594,9 @@ static void restore_mode(const struct content *content)
     if (mode != node->mode || (is_uncertain && is_own(content))) {
         add_setattr(content, WIRE(SetattrOp, setattr_op, .set_mode = true, .mode = mode));
     }
-    if (!is_new(content) && mode != content->today->attr.mode) {
-        plan_describe(content->plan, content->index, "mode %04o -> %04o", content->today->attr.mode,
-                      mode);
+    if (!is_new(content) && mode != content->current->attr.mode) {
+        plan_describe(content->plan, content->index, "mode %04o -> %04o",
+                      content->current->attr.mode, mode);
     }
 }
 
@@ -604,11 +604,11 @@ static void restore_mode(const struct content *content)
  * it explicitly. */
 static void restore_lifetime(const struct content *content)
 {
-    Wire__Lifetime lifetime = wire_lifetime(&content->past->attr);
+    Wire__Lifetime lifetime = wire_lifetime(&content->wanted->attr);
 
-    if (!subtree_is_dir(content->past) || content->plan->local != NULL ||
+    if (!subtree_is_dir(content->wanted) || content->plan->local != NULL ||
         (is_new(content) ? !content->plan->is_old
-                         : lifetime == wire_lifetime(&content->today->attr))) {
+                         : lifetime == wire_lifetime(&content->current->attr))) {
         return;
     }
     add_setattr(content, WIRE(SetattrOp, setattr_op, .set_lifetime = true, .lifetime = lifetime));
@@ -624,11 +624,11 @@ void plan_content(struct plan *plan, size_t index)
         .plan = plan,
         .index = index,
         .node = node,
-        .past = &plan->past->nodes[node->past],
-        .today = index < plan->today->count ? &plan->today->nodes[index] : NULL,
+        .wanted = &plan->wanted->nodes[node->wanted],
+        .current = index < plan->current->count ? &plan->current->nodes[index] : NULL,
     };
 
-    permissions_init(&content.permissions, content.past);
+    permissions_init(&content.permissions, content.wanted);
     restore_data(&content);
     restore_kind(&content);
     continue_displaced(&content);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Matches past names with current nodes; see plan_match.h. There are four passes: directories, nodes that have not
+ * Matches wanted names with current nodes; see plan_match.h. There are four passes: directories, nodes that have not
  * moved, nodes that have moved, and the rest.
  *
- * Directories come first, because a directory might have been renamed. Its past children must then be looked up in the
+ * Directories come first, because a directory might have been renamed. Its wanted children must then be looked up in the
  * matching current directory, not under their old paths. The roots of the two subtrees are matched only with each
- * other, because the restore must not change anything outside the subtrees.
+ * other, because the plan must not change anything outside the subtrees.
  */
 #include "fs/ctl/plan/plan_match.h"
 
@@ -16,16 +16,16 @@
 #include "common/base/omap.h"
 
 struct matching {
-    const struct subtree *past;
-    const struct subtree *today;
-    const struct restore_user *user;
-    struct restore_match *matches;
-    size_t *namesakes; /* for each past name: index of the node that has this name today */
+    const struct subtree *wanted;
+    const struct subtree *current;
+    const struct plan_user *user;
+    struct plan_match *matches;
+    size_t *namesakes; /* for each wanted name: index of the node that has this name now */
     bool *is_used; /* for each current node: whether it is matched already, or is to be replaced */
     /* keys are be64(ino) be64(index), for all current nodes except the subtree's root */
-    struct omap *today_ino;
-    struct omap *past_ino; /* like today_ino, for the past nodes */
-    /* keys are be64(ino) be64(index), for the first matched name of each past node */
+    struct omap *current_ino;
+    struct omap *wanted_ino; /* like current_ino, for the wanted nodes */
+    /* keys are be64(ino) be64(index), for the first matched name of each wanted node */
     struct omap *firsts;
 };
 
@@ -70,83 +70,84 @@ static bool may_have_children(const struct subtree_node *node)
     return node->attr.kind == WIRE__KIND__KIND_DIR || node->attr.kind == WIRE__KIND__KIND_PLAIN;
 }
 
-/* Searches today's subtree for the past node's inode number. Names that are already matched are skipped. */
+/* Searches the current subtree for the wanted node's inode number. Names that are already matched are skipped. */
 static size_t find_moved(const struct matching *matching, size_t index)
 {
-    const Wire__Attr *attr = &matching->past->nodes[index].attr;
-    size_t found = index != 0 ? index_find(matching->today_ino, attr->ino, 0) : SUBTREE_NONE;
+    const Wire__Attr *attr = &matching->wanted->nodes[index].attr;
+    size_t found = index != 0 ? index_find(matching->current_ino, attr->ino, 0) : SUBTREE_NONE;
 
     while (found != SUBTREE_NONE &&
-           (matching->is_used[found] || matching->today->nodes[found].attr.kind != attr->kind)) {
-        found = index_find(matching->today_ino, attr->ino, found + 1);
+           (matching->is_used[found] || matching->current->nodes[found].attr.kind != attr->kind)) {
+        found = index_find(matching->current_ino, attr->ino, found + 1);
     }
     return found;
 }
 
-/* True if the current node can be changed in place to match the past node. Symlink targets and device numbers cannot be
+/* True if the current node can be changed in place to match the wanted node. Symlink targets and device numbers cannot be
  * changed. */
-static bool is_alike(const struct subtree_node *past, const struct subtree_node *today)
+static bool is_alike(const struct subtree_node *wanted, const struct subtree_node *current)
 {
-    Wire__Kind kind = past->attr.kind;
+    Wire__Kind kind = wanted->attr.kind;
 
-    if (kind == today->attr.kind) {
-        return past->attr.rdev == today->attr.rdev &&
-               (kind != WIRE__KIND__KIND_SYMLINK || past->attr.ino == today->attr.ino ||
-                strcmp(past->target, today->target) == 0);
+    if (kind == current->attr.kind) {
+        return wanted->attr.rdev == current->attr.rdev &&
+               (kind != WIRE__KIND__KIND_SYMLINK || wanted->attr.ino == current->attr.ino ||
+                strcmp(wanted->target, current->target) == 0);
     }
-    return kind <= WIRE__KIND__KIND_DIR && today->attr.kind <= WIRE__KIND__KIND_DIR &&
-           subtree_is_dir(past) == subtree_is_dir(today) &&
-           (may_have_children(today) || past->attr.children == 0);
+    return kind <= WIRE__KIND__KIND_DIR && current->attr.kind <= WIRE__KIND__KIND_DIR &&
+           subtree_is_dir(wanted) == subtree_is_dir(current) &&
+           (may_have_children(current) || wanted->attr.children == 0);
 }
 
-/* True if every name (hard link) of the current node was also a name of the past node. */
+/* True if every name (hard link) of the current node was also a name of the wanted node. */
 static bool has_no_other_names(const struct matching *matching, size_t index,
-                               const Wire__Attr *today)
+                               const Wire__Attr *current)
 {
-    uint64_t ino = matching->past->nodes[index].attr.ino;
+    uint64_t ino = matching->wanted->nodes[index].attr.ino;
     uint64_t shared = 0;
 
-    for (size_t i = index; today->links > 1 && i != SUBTREE_NONE;
-         i = index_find(matching->past_ino, ino, i + 1)) {
+    for (size_t i = index; current->links > 1 && i != SUBTREE_NONE;
+         i = index_find(matching->wanted_ino, ino, i + 1)) {
         size_t namesake = matching->namesakes[i];
         shared += namesake != SUBTREE_NONE && !matching->is_used[namesake] &&
-                  matching->today->nodes[namesake].attr.ino == today->ino;
+                  matching->current->nodes[namesake].attr.ino == current->ino;
     }
-    return today->links <= 1 || shared == today->links;
+    return current->links <= 1 || shared == current->links;
 }
 
-/* True if the restore can reuse a different node instead of the original. The candidate is the node that has the past
- * node's name today. */
+/* True if the plan can reuse a different node instead of the original. The candidate is the node that has the wanted
+ * node's name now. */
 static bool is_substitute(const struct matching *matching, size_t index)
 {
-    const struct restore_user *user = matching->user;
-    const struct subtree_node *past = &matching->past->nodes[index];
+    const struct plan_user *user = matching->user;
+    const struct subtree_node *wanted = &matching->wanted->nodes[index];
     size_t namesake = matching->namesakes[index];
 
     if (namesake == SUBTREE_NONE || matching->is_used[namesake]) {
         return false;
     }
-    const struct subtree_node *today = &matching->today->nodes[namesake];
-    /* Do not reuse a file that belongs to somebody else now if the past file belonged to the user. The user could not
+    const struct subtree_node *current = &matching->current->nodes[namesake];
+    /* Do not reuse a file that belongs to somebody else now if the wanted file belonged to the user. The user could not
      * change the owner back. This rule does not apply to root. */
-    bool is_foreign = !user->is_root && !subtree_is_dir(past) && past->attr.uid == user->uid &&
-                      today->attr.uid != user->uid;
-    bool is_needed_elsewhere = index != 0 && may_have_children(today) &&
-                               index_find(matching->past_ino, today->attr.ino, 0) != SUBTREE_NONE;
-    return is_alike(past, today) && !is_foreign && !is_needed_elsewhere &&
-           has_no_other_names(matching, index, &today->attr);
+    bool is_foreign = !user->is_root && !subtree_is_dir(wanted) && wanted->attr.uid == user->uid &&
+                      current->attr.uid != user->uid;
+    bool is_needed_elsewhere =
+        index != 0 && may_have_children(current) &&
+        index_find(matching->wanted_ino, current->attr.ino, 0) != SUBTREE_NONE;
+    return is_alike(wanted, current) && !is_foreign && !is_needed_elsewhere &&
+           has_no_other_names(matching, index, &current->attr);
 }
 
-/* Matches a past name with one of today's nodes, or with none. */
-static enum err record_match(struct matching *matching, size_t index, size_t today)
+/* Matches a wanted name with one of the current nodes, or with none. */
+static enum err record_match(struct matching *matching, size_t index, size_t current)
 {
-    uint64_t ino = matching->past->nodes[index].attr.ino;
+    uint64_t ino = matching->wanted->nodes[index].attr.ino;
     size_t first = index_find(matching->firsts, ino, 0);
 
-    matching->matches[index].today = today;
+    matching->matches[index].current = current;
     matching->matches[index].first = first != SUBTREE_NONE ? first : index;
-    if (today != SUBTREE_NONE) {
-        matching->is_used[today] = true;
+    if (current != SUBTREE_NONE) {
+        matching->is_used[current] = true;
     }
     return first == SUBTREE_NONE ? index_add(matching->firsts, ino, index) : ERR_OK;
 }
@@ -155,19 +156,19 @@ static enum err record_match(struct matching *matching, size_t index, size_t tod
 
 static enum err find_namesake(struct matching *matching, size_t index)
 {
-    const struct subtree_node *past = &matching->past->nodes[index];
-    struct restore_match *match = &matching->matches[index];
+    const struct subtree_node *wanted = &matching->wanted->nodes[index];
+    struct plan_match *match = &matching->matches[index];
     size_t *namesake = &matching->namesakes[index];
     enum err err = ERR_OK;
 
-    *match = (struct restore_match){.today = SUBTREE_NONE, .first = SUBTREE_NONE};
-    *namesake = index == 0 && matching->today->count != 0 ? 0 : SUBTREE_NONE;
+    *match = (struct plan_match){.current = SUBTREE_NONE, .first = SUBTREE_NONE};
+    *namesake = index == 0 && matching->current->count != 0 ? 0 : SUBTREE_NONE;
     if (index != 0) {
-        const struct restore_match *dir = &matching->matches[past->parent];
+        const struct plan_match *dir = &matching->matches[wanted->parent];
         match->is_skipped = dir->is_skipped;
-        err = restore_match_child(matching->today, dir->today, past, namesake);
+        err = plan_match_child(matching->current, dir->current, wanted, namesake);
     }
-    if (*namesake != SUBTREE_NONE && matching->today->nodes[*namesake].is_unrecorded) {
+    if (*namesake != SUBTREE_NONE && matching->current->nodes[*namesake].is_unrecorded) {
         match->is_skipped = true;
     }
     return err;
@@ -178,14 +179,14 @@ static enum err match_directory(struct matching *matching, size_t index)
     enum err err = find_namesake(matching, index);
 
     if (err != ERR_OK || matching->matches[index].is_skipped ||
-        !may_have_children(&matching->past->nodes[index])) {
+        !may_have_children(&matching->wanted->nodes[index])) {
         return err;
     }
-    size_t today = find_moved(matching, index);
-    if (today == SUBTREE_NONE && is_substitute(matching, index)) {
-        today = matching->namesakes[index];
+    size_t current = find_moved(matching, index);
+    if (current == SUBTREE_NONE && is_substitute(matching, index)) {
+        current = matching->namesakes[index];
     }
-    return record_match(matching, index, today);
+    return record_match(matching, index, current);
 }
 
 static enum err match_unmoved(struct matching *matching, size_t index)
@@ -193,21 +194,21 @@ static enum err match_unmoved(struct matching *matching, size_t index)
     size_t namesake = matching->namesakes[index];
     bool is_unmoved =
         namesake != SUBTREE_NONE && !matching->is_used[namesake] &&
-        matching->today->nodes[namesake].attr.ino == matching->past->nodes[index].attr.ino;
+        matching->current->nodes[namesake].attr.ino == matching->wanted->nodes[index].attr.ino;
 
     return is_unmoved ? record_match(matching, index, namesake) : ERR_OK;
 }
 
 static enum err match_moved(struct matching *matching, size_t index)
 {
-    size_t today = find_moved(matching, index);
+    size_t current = find_moved(matching, index);
 
-    return today != SUBTREE_NONE ? record_match(matching, index, today) : ERR_OK;
+    return current != SUBTREE_NONE ? record_match(matching, index, current) : ERR_OK;
 }
 
 static enum err match_rest(struct matching *matching, size_t index)
 {
-    uint64_t ino = matching->past->nodes[index].attr.ino;
+    uint64_t ino = matching->wanted->nodes[index].attr.ino;
     size_t first = index_find(matching->firsts, ino, 0);
     size_t namesake = matching->namesakes[index];
 
@@ -215,8 +216,8 @@ static enum err match_rest(struct matching *matching, size_t index)
         return record_match(matching, index,
                             is_substitute(matching, index) ? namesake : SUBTREE_NONE);
     }
-    const struct subtree_node *nodes = matching->today->nodes;
-    size_t node = matching->matches[first].today;
+    const struct subtree_node *nodes = matching->current->nodes;
+    size_t node = matching->matches[first].current;
     bool is_linked = namesake != SUBTREE_NONE && node != SUBTREE_NONE &&
                      !matching->is_used[namesake] &&
                      nodes[namesake].attr.ino == nodes[node].attr.ino;
@@ -227,20 +228,20 @@ static enum err run_passes(struct matching *matching)
 {
     enum err (*const passes[])(struct matching *, size_t) = {match_unmoved, match_moved,
                                                              match_rest};
-    const struct restore_match *matches = matching->matches;
-    enum err err = index_all(matching->today_ino, matching->today);
+    const struct plan_match *matches = matching->matches;
+    enum err err = index_all(matching->current_ino, matching->current);
 
-    for (size_t i = 0; i < matching->today->count; i++) {
-        matching->is_used[i] = matching->today->nodes[i].is_replaced;
+    for (size_t i = 0; i < matching->current->count; i++) {
+        matching->is_used[i] = matching->current->nodes[i].is_replaced;
     }
     if (err == ERR_OK) {
-        err = index_all(matching->past_ino, matching->past);
+        err = index_all(matching->wanted_ino, matching->wanted);
     }
-    for (size_t i = 0; err == ERR_OK && i < matching->past->count; i++) {
+    for (size_t i = 0; err == ERR_OK && i < matching->wanted->count; i++) {
         err = match_directory(matching, i);
     }
     for (size_t pass = 0; pass < sizeof passes / sizeof passes[0]; pass++) {
-        for (size_t i = 0; err == ERR_OK && i < matching->past->count; i++) {
+        for (size_t i = 0; err == ERR_OK && i < matching->wanted->count; i++) {
             if (matches[i].first == SUBTREE_NONE && !matches[i].is_skipped) {
                 err = passes[pass](matching, i);
             }
@@ -249,74 +250,74 @@ static enum err run_passes(struct matching *matching)
     return err;
 }
 
-static enum err match_all(const struct subtree *past, const struct subtree *today,
-                          const struct restore_user *user, struct restore_match *out)
+static enum err match_all(const struct subtree *wanted, const struct subtree *current,
+                          const struct plan_user *user, struct plan_match *out)
 {
     struct matching matching = {
-        .past = past,
-        .today = today,
+        .wanted = wanted,
+        .current = current,
         .user = user,
         .matches = out,
-        .namesakes = calloc(past->count + 1, sizeof(size_t)),
-        .is_used = calloc(today->count + 1, sizeof(bool)),
-        .today_ino = omap_new(),
-        .past_ino = omap_new(),
+        .namesakes = calloc(wanted->count + 1, sizeof(size_t)),
+        .is_used = calloc(current->count + 1, sizeof(bool)),
+        .current_ino = omap_new(),
+        .wanted_ino = omap_new(),
         .firsts = omap_new(),
     };
     enum err err = ERR_MEMORY;
 
-    if (matching.namesakes != NULL && matching.is_used != NULL && matching.today_ino != NULL &&
-        matching.past_ino != NULL && matching.firsts != NULL) {
+    if (matching.namesakes != NULL && matching.is_used != NULL && matching.current_ino != NULL &&
+        matching.wanted_ino != NULL && matching.firsts != NULL) {
         err = run_passes(&matching);
     }
     free(matching.namesakes);
     free(matching.is_used);
-    omap_free(matching.today_ino);
-    omap_free(matching.past_ino);
+    omap_free(matching.current_ino);
+    omap_free(matching.wanted_ino);
     omap_free(matching.firsts);
     return err;
 }
 
 /* ---- files that somebody might have open ---- */
 
-/* True if somebody loses access to a file, or to the contents of a directory, when `today` gets the permissions of `past`. */
-static bool withdraws_access(const struct subtree_node *past, const struct subtree_node *today,
-                             const struct restore_user *user)
+/* True if somebody loses access to a file, or to the contents of a directory, when `current` gets the permissions of `wanted`. */
+static bool withdraws_access(const struct subtree_node *wanted, const struct subtree_node *current,
+                             const struct plan_user *user)
 {
     struct permissions before;
     struct permissions after;
 
-    permissions_init(&before, today);
-    permissions_init(&after, past);
+    permissions_init(&before, current);
+    permissions_init(&after, wanted);
     if (!user->is_root) {
         after.uid = before.uid;
     }
     return (user->is_root || before.uid == user->uid) &&
-           permissions_withdraws(&before, &after, subtree_is_dir(past) ? X_OK : R_OK | W_OK);
+           permissions_withdraws(&before, &after, subtree_is_dir(wanted) ? X_OK : R_OK | W_OK);
 }
 
-static bool gets_data(const struct subtree_node *past, const struct subtree_node *today)
+static bool gets_data(const struct subtree_node *wanted, const struct subtree_node *current)
 {
-    return past->attr.kind <= WIRE__KIND__KIND_FILE && !subtree_is_dir(past) &&
-           today->attr.children == 0 && past->attr.data_bytes != 0 &&
-           !subtree_is_same_version(past, today);
+    return wanted->attr.kind <= WIRE__KIND__KIND_FILE && !subtree_is_dir(wanted) &&
+           current->attr.children == 0 && wanted->attr.data_bytes != 0 &&
+           !subtree_is_same_version(wanted, current);
 }
 
-/* Sets is_replaced on the matched files that must not take the past data. Sets *out_is_any if there are such files. */
-static enum err mark_exposed(const struct subtree *past, struct subtree *today,
-                             const struct restore_user *user, const struct restore_match *matches,
+/* Sets is_replaced on the matched files that must not take the wanted data. Sets *out_is_any if there are such files. */
+static enum err mark_exposed(const struct subtree *wanted, struct subtree *current,
+                             const struct plan_user *user, const struct plan_match *matches,
                              bool *out_is_any)
 {
-    bool *is_withdrawn = calloc(past->count + 1, sizeof(bool)); /* at a past name or above it */
+    bool *is_withdrawn = calloc(wanted->count + 1, sizeof(bool)); /* at a wanted name or above it */
 
     *out_is_any = false;
     if (is_withdrawn == NULL) {
         return ERR_MEMORY;
     }
-    for (size_t i = 0; i < past->count; i++) {
-        const struct subtree_node *node = &past->nodes[i];
+    for (size_t i = 0; i < wanted->count; i++) {
+        const struct subtree_node *node = &wanted->nodes[i];
         struct subtree_node *reused =
-            matches[i].today != SUBTREE_NONE ? &today->nodes[matches[i].today] : NULL;
+            matches[i].current != SUBTREE_NONE ? &current->nodes[matches[i].current] : NULL;
         is_withdrawn[i] = (i != 0 && is_withdrawn[node->parent]) ||
                           (reused != NULL && withdraws_access(node, reused, user));
         if (is_withdrawn[i] && reused != NULL && gets_data(node, reused)) {
@@ -328,34 +329,34 @@ static enum err mark_exposed(const struct subtree *past, struct subtree *today,
     return ERR_OK;
 }
 
-enum err restore_match(const struct subtree *past, struct subtree *today,
-                       const struct restore_user *user, struct restore_match *out)
+enum err plan_match(const struct subtree *wanted, struct subtree *current,
+                    const struct plan_user *user, struct plan_match *out)
 {
     enum err err = ERR_OK;
 
     /* Each further round has fewer nodes to choose from. */
     for (bool is_any = true; err == ERR_OK && is_any;) {
-        err = match_all(past, today, user, out);
+        err = match_all(wanted, current, user, out);
         if (err == ERR_OK) {
-            err = mark_exposed(past, today, user, out, &is_any);
+            err = mark_exposed(wanted, current, user, out, &is_any);
         }
     }
     return err;
 }
 
-enum err restore_match_child(const struct subtree *today, size_t dir,
-                             const struct subtree_node *past, size_t *out)
+enum err plan_match_child(const struct subtree *current, size_t dir,
+                          const struct subtree_node *wanted, size_t *out)
 {
     char *path = NULL;
 
     *out = SUBTREE_NONE;
-    if (dir >= today->count) {
+    if (dir >= current->count) {
         return ERR_OK;
     }
-    if (asprintf(&path, "%s%s", today->nodes[dir].path, strrchr(past->path, '/')) < 0) {
+    if (asprintf(&path, "%s%s", current->nodes[dir].path, strrchr(wanted->path, '/')) < 0) {
         return ERR_MEMORY;
     }
-    *out = subtree_find(today, path);
+    *out = subtree_find(current, path);
     free(path);
     return ERR_OK;
 }

@@ -10,7 +10,7 @@
 struct row {
     const char *path;
     bool is_dir;
-    bool is_past;
+    bool is_wanted;
     const char *why;
 };
 
@@ -21,7 +21,7 @@ static int compare_rows(const void *a, const void *b)
     const struct row *right = b;
     int order = subtree_order(left->path, right->path);
 
-    return order != 0 ? order : left->is_past - right->is_past;
+    return order != 0 ? order : left->is_wanted - right->is_wanted;
 }
 
 /* Returns the sorted rows, which the caller frees, or NULL if memory runs out. */
@@ -35,13 +35,13 @@ static struct row *make_rows(const struct plan *plan, size_t *out_count)
     }
     for (size_t i = 0; i < plan->count; i++) {
         const struct plan_node *node = &plan->nodes[i];
-        bool is_past = node->past != SUBTREE_NONE;
+        bool is_wanted = node->wanted != SUBTREE_NONE;
         if (node->why.len != 0) {
             rows[count++] =
                 (struct row){.path = plan_path(plan, i),
-                             .is_dir = subtree_is_dir(is_past ? &plan->past->nodes[node->past]
-                                                              : &plan->today->nodes[i]),
-                             .is_past = is_past,
+                             .is_dir = subtree_is_dir(is_wanted ? &plan->wanted->nodes[node->wanted]
+                                                                : &plan->current->nodes[i]),
+                             .is_wanted = is_wanted,
                              .why = (const char *)node->why.data};
         }
     }
@@ -54,7 +54,7 @@ static struct row *make_rows(const struct plan *plan, size_t *out_count)
  * directory, it is shown as "./". Any other root is shown by its own name. */
 static void name_row(const struct plan *plan, const struct row *row, struct buffer *out)
 {
-    const char *name = row->path[0] != '\0' ? row->path + 1 : strrchr(plan->today->top, '/') + 1;
+    const char *name = row->path[0] != '\0' ? row->path + 1 : strrchr(plan->current->top, '/') + 1;
 
     name = row->path[0] == '\0' && row->is_dir ? "." : name;
     buffer_clear(out);
@@ -93,7 +93,7 @@ enum err plan_print_result(const struct plan *plan, uint64_t zxid)
     } else if (zxid == 0) {
         (void)printf("This is a dry run. Nothing was changed.\n");
     } else {
-        (void)printf("Changed %s as zxid %" PRIu64 ".\n", ctl_quote(plan->today->top), zxid);
+        (void)printf("Changed %s as zxid %" PRIu64 ".\n", ctl_quote(plan->current->top), zxid);
     }
     return err;
 }
@@ -105,8 +105,8 @@ json_t *plan_json(const struct plan *plan)
     json_t *changes = rows != NULL ? json_array() : NULL;
     struct buffer path = {0};
 
-    for (size_t i = 0;
-         rows != NULL && i < count && subtree_join(plan->today->top, rows[i].path, &path) == ERR_OK;
+    for (size_t i = 0; rows != NULL && i < count &&
+                       subtree_join(plan->current->top, rows[i].path, &path) == ERR_OK;
          i++) {
         (void)json_array_append_new(
             changes, OBJECT(FIELD("path", path),
@@ -140,7 +140,7 @@ static const char *cause_of(const struct plan *plan, enum err err)
                "cover: move it away";
     }
     if (plan->err == ERR_NOT_EMPTY) {
-        return plan->today->keeps_others
+        return plan->current->keeps_others
                    ? "is in the way, and is ephemeral or a directory: remove it, or use --delete"
                    : "is in the way, and is or contains an ephemeral node or a directory with its "
                      "own history setting: move it away";
@@ -152,7 +152,7 @@ static const char *cause_of(const struct plan *plan, enum err err)
 enum ctl_exit plan_fail(const struct plan *plan, const char *argument, enum err err)
 {
     const struct local_tree *local = plan->local;
-    const struct ctl *ctl = plan->today->ctl;
+    const struct ctl *ctl = plan->current->ctl;
     const char *why = cause_of(plan, err);
     struct buffer path = {0};
 
@@ -163,7 +163,7 @@ enum ctl_exit plan_fail(const struct plan *plan, const char *argument, enum err 
         argument = (const char *)local->subtree.path.data;
         why = local->why;
     } else if (plan->failed != SUBTREE_NONE &&
-               subtree_join(plan->today->top, plan_path(plan, plan->failed), &path) == ERR_OK) {
+               subtree_join(plan->current->top, plan_path(plan, plan->failed), &path) == ERR_OK) {
         argument = (const char *)path.data;
     } else if (why == err_text(err)) {
         return ctl_fail(ctl, argument, err); /* The outcome might be unknown. */

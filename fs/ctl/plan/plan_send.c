@@ -24,12 +24,12 @@
 #define PART_MS      1u /* time that each part adds to the timeout of the transaction */
 
 /* Replicas know who the user is only on a unix socket. */
-static enum err find_user(struct ctl *ctl, struct restore_user *out)
+static enum err find_user(struct ctl *ctl, struct plan_user *out)
 {
     struct client_status status;
 
     client_status(ctl->client, &status);
-    *out = (struct restore_user){
+    *out = (struct plan_user){
         .is_root = status.trusted && !status.no_root, .uid = geteuid(), .gid = getegid()};
     if (out->is_root) {
         return ERR_OK;
@@ -138,16 +138,16 @@ static enum err add_chunk(struct upload *upload, size_t index, uint32_t number)
 {
     struct plan *plan = upload->plan;
     const struct ctl *ctl = upload->pipeline.ctl;
-    const struct subtree_node *past = &plan->past->nodes[plan->nodes[index].past];
+    const struct subtree_node *wanted = &plan->wanted->nodes[plan->nodes[index].wanted];
     struct buffer *scratch = &upload->scratch;
     size_t bytes =
-        MIN(past->attr.data_bytes - (uint64_t)number * DATA_CHUNK_BYTES, DATA_CHUNK_BYTES);
-    Wire__Part *part = PART(CHUNK, Chunk, chunk, .upload = past->upload, .number = number);
-    enum err err = plan->local != NULL ? local_tree_chunk(plan->local, past, number, scratch)
-                                       : subtree_join(plan->past->top, past->path, scratch);
+        MIN(wanted->attr.data_bytes - (uint64_t)number * DATA_CHUNK_BYTES, DATA_CHUNK_BYTES);
+    Wire__Part *part = PART(CHUNK, Chunk, chunk, .upload = wanted->upload, .number = number);
+    enum err err = plan->local != NULL ? local_tree_chunk(plan->local, wanted, number, scratch)
+                                       : subtree_join(plan->wanted->top, wanted->path, scratch);
 
     if (err == ERR_OK && plan->local == NULL) {
-        part->chunk->from = AT_PAST(scratch->data, scratch->len, plan->past->zxid);
+        part->chunk->from = AT_PAST(scratch->data, scratch->len, plan->wanted->zxid);
         return add_part(upload, index, part, bytes);
     }
     for (size_t at = 0; err == ERR_OK && at < bytes; at += part->chunk->data.len) {
@@ -164,20 +164,21 @@ static enum err upload_data(struct plan *plan)
     struct upload upload = {
         .plan = plan,
         .pipeline = {
-            .ctl = plan->today->ctl, .is_upload = true, .take = take_batch, .arg = &upload}};
+            .ctl = plan->current->ctl, .is_upload = true, .take = take_batch, .arg = &upload}};
     enum err err = ERR_OK;
 
     for (size_t i = 0; err == ERR_OK && i < plan->count; i++) {
-        struct subtree_node *past =
-            plan->nodes[i].needs_upload ? &plan->past->nodes[plan->nodes[i].past] : NULL;
-        if (past == NULL || past->is_uploaded) {
+        struct subtree_node *wanted =
+            plan->nodes[i].needs_upload ? &plan->wanted->nodes[plan->nodes[i].wanted] : NULL;
+        if (wanted == NULL || wanted->is_uploaded) {
             continue;
         }
         for (uint32_t number = 0;
-             err == ERR_OK && number < howmany(past->attr.data_bytes, DATA_CHUNK_BYTES); number++) {
+             err == ERR_OK && number < howmany(wanted->attr.data_bytes, DATA_CHUNK_BYTES);
+             number++) {
             err = add_chunk(&upload, i, number);
         }
-        past->is_uploaded = true;
+        wanted->is_uploaded = true;
     }
     if (err == ERR_OK && upload.packed.len != 0) {
         err = send_batch(&upload);
@@ -234,7 +235,7 @@ static enum err upload_parts(struct ctl *ctl, Wire__MultiOp *multi, size_t all_b
 static enum err send_parts(struct plan *plan, Wire__MultiOp multi,
                            const struct plan_options *options, uint64_t *out_zxid)
 {
-    struct ctl *ctl = plan->today->ctl;
+    struct ctl *ctl = plan->current->ctl;
     Wire__Request *request = REQUEST_OP(MULTI, multi, &multi);
     size_t count = multi.n_parts;
     uint32_t timeout_ms = ctl->timeout_ms;
@@ -249,7 +250,7 @@ static enum err send_parts(struct plan *plan, Wire__MultiOp multi,
         multi.note = wire_text(options->note);
     }
     if (plan->local == NULL) {
-        request->restores = wire_text(plan->today->top);
+        request->restores = wire_text(plan->current->top);
     }
     if (options->program != NULL) {
         request->program = wire_text(options->program);

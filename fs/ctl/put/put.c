@@ -125,7 +125,7 @@ static struct place place_in(const Wire__Attr *dir, const struct buffer *default
 
 /* Chooses the group of a copy by a user other than root. A group that the tree has chosen stays: that of a directory with
  * set-group-ID, or of a current node. Otherwise the plan sets the local group, or narrows the mode. */
-static uint32_t choose_group(const struct restore_user *user, const struct pair *pair,
+static uint32_t choose_group(const struct plan_user *user, const struct pair *pair,
                              const struct place *place)
 {
     const Wire__Attr *today = pair->today != NULL ? &pair->today->attr : NULL;
@@ -138,7 +138,7 @@ static uint32_t choose_group(const struct restore_user *user, const struct pair 
 }
 
 /* Chooses the owner and group of a copy without regard to the local ones. Only root can give a node away. */
-static void keep_owners(const struct restore_user *user, const struct place *place,
+static void keep_owners(const struct plan_user *user, const struct place *place,
                         const struct permissions *old, struct permissions *out)
 {
     bool may_take_group =
@@ -158,7 +158,7 @@ static void choose_permissions(const struct put *put, const struct pair *pair,
                                const struct place *place, const struct permissions *old,
                                struct permissions *out)
 {
-    const struct restore_user *user = &put->plan.user;
+    const struct plan_user *user = &put->plan.user;
     const Wire__Attr *local = &pair->local.attr;
     bool is_dir = local->kind == WIRE__KIND__KIND_DIR;
 
@@ -186,7 +186,7 @@ static void choose_permissions(const struct put *put, const struct pair *pair,
 
 /* True if a file that differs must be replaced by a new one. A write would change its other names too, or the user
  * lacks the right to change the file itself. */
-static bool must_replace(const struct pair *pair, const struct restore_user *user,
+static bool must_replace(const struct pair *pair, const struct plan_user *user,
                          const struct permissions *old, const struct permissions *wanted)
 {
     bool has_same_permissions =
@@ -225,7 +225,7 @@ static void adopt(const struct put *put, const struct pair *pair, struct subtree
 /* Turns a local node into the state that the plan is to bring about. Call this for its directory first. */
 static enum err prepare(struct put *put, size_t index)
 {
-    const struct restore_user *user = &put->plan.user;
+    const struct plan_user *user = &put->plan.user;
     struct subtree_node *node = &put->local.subtree.nodes[index];
     struct pair *pair = &put->pairs[index];
     struct subtree_node *today = pair->today;
@@ -539,8 +539,8 @@ enum err put_send(struct put *put, const struct plan_options *options, Wire__Che
                   uint64_t *out_zxid)
 {
     struct ctl *ctl = put->ctl;
-    struct plan empty = {.past = &put->local.subtree,
-                         .today = &put->today,
+    struct plan empty = {.wanted = &put->local.subtree,
+                         .current = &put->today,
                          .local = &put->local,
                          .condition = condition,
                          .shows_modes = put->options.is_deploy && options == NULL,

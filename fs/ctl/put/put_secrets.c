@@ -38,7 +38,7 @@ void put_secrets_keep(const struct subtree *wanted, struct subtree *today)
 
 /* ---- who can read a node ---- */
 
-/* Returns the mode that a directory has in `state`, which is plan->today or plan->past. A directory that the latter lacks
+/* Returns the mode that a directory has in `state`, which is plan->current or plan->wanted. A directory that the latter lacks
  * or skips keeps its mode. */
 static uint32_t dir_mode(const struct subtree *state, const struct subtree *subtree, size_t index)
 {
@@ -84,29 +84,29 @@ static bool is_public_file(const struct search *search, const struct subtree *su
 static bool becomes_public(const struct search *search, size_t index)
 {
     const struct plan *plan = search->plan;
-    const struct subtree_node *node = &plan->past->nodes[index];
-    size_t old = subtree_find(plan->today, node->path);
+    const struct subtree_node *node = &plan->wanted->nodes[index];
+    size_t old = subtree_find(plan->current, node->path);
 
-    return is_public_file(search, plan->past, index) &&
-           !(is_public_file(search, plan->today, old) &&
-             subtree_is_same_version(node, &plan->today->nodes[old]));
+    return is_public_file(search, plan->wanted, index) &&
+           !(is_public_file(search, plan->current, old) &&
+             subtree_is_same_version(node, &plan->current->nodes[old]));
 }
 
 /* True if the plan leaves a current node alone, but lets others get to it by opening a directory above it. */
 static bool is_uncovered(const struct search *search, size_t index)
 {
-    const struct subtree *today = search->plan->today;
+    const struct subtree *today = search->plan->current;
 
     return today->nodes[index].is_unrecorded && is_open(&today->nodes[index]) &&
            !is_reachable(search, today, today, index) &&
-           is_reachable(search, search->plan->past, today, index);
+           is_reachable(search, search->plan->wanted, today, index);
 }
 
 /* ---- keys ---- */
 
 static enum err read_public_keys(struct search *search)
 {
-    struct subtree *today = search->plan->today;
+    struct subtree *today = search->plan->current;
     enum err err = ERR_OK;
 
     search->public_keys = omap_new();
@@ -162,7 +162,7 @@ static void refuse_keys(const struct subtree *wanted, const char *first, size_t 
 static bool check_local_files(struct search *search)
 {
     const struct plan *plan = search->plan;
-    const struct subtree *wanted = plan->past;
+    const struct subtree *wanted = plan->wanted;
     const char *first = NULL;
     size_t count = 0;
     enum err err = ERR_OK;
@@ -182,7 +182,7 @@ static bool check_local_files(struct search *search)
         }
     }
     if (err != ERR_OK) {
-        (void)plan_fail(plan, plan->today->top, err);
+        (void)plan_fail(plan, plan->current->top, err);
     } else if (first != NULL) {
         refuse_keys(wanted, first, count);
     }
@@ -195,17 +195,17 @@ static bool check_uncovered(struct search *search, const struct subtree_node *no
     const struct plan *plan = search->plan;
     bool is_dir = subtree_is_dir(node);
     bool may_have_key = is_dir;
-    enum err err = is_dir ? ERR_OK : subtree_data(plan->today, node, &search->data);
+    enum err err = is_dir ? ERR_OK : subtree_data(plan->current, node, &search->data);
 
     if (err == ERR_OK && !is_dir) {
         err = find_new_key(search, &may_have_key);
     }
     if (err != ERR_OK && err != ERR_NO_NODE) {
-        (void)subtree_fail(plan->today, err);
+        (void)subtree_fail(plan->current, err);
         return false;
     }
     if (may_have_key) {
-        (void)ctl_fail_because(plan->today->ctl, plan->past->top, ERR_INVALID,
+        (void)ctl_fail_because(plan->current->ctl, plan->wanted->top, ERR_INVALID,
                                "all users could read %s private key in %s, which the deploy leaves "
                                "alone while it opens a directory above; close one of the two, or "
                                "give --public PATTERN if that is meant; nothing was changed",
@@ -220,8 +220,8 @@ bool put_secrets_check_keys(const struct plan *plan, const char *const *publics,
     struct search search = {.plan = plan, .publics = publics, .watched = watched};
     bool is_fine = check_local_files(&search);
 
-    for (size_t i = 1; is_fine && i < plan->today->count; i++) {
-        const struct subtree_node *node = &plan->today->nodes[i];
+    for (size_t i = 1; is_fine && i < plan->current->count; i++) {
+        const struct subtree_node *node = &plan->current->nodes[i];
         if (is_uncovered(&search, i) &&
             !subtree_patterns_cover(publics, node->path, subtree_is_dir(node))) {
             is_fine = check_uncovered(&search, node);
