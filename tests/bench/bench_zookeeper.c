@@ -4,6 +4,7 @@
  * every server. Prints lines of key=value.
  *
  *     bench_zookeeper set|get|create   keeps requests in flight for some seconds: rate and latencies
+ *     bench_zookeeper multi            like create, but each request is a transaction of 20 creates
  *     bench_zookeeper pass             like get, but reads each node once
  *     bench_zookeeper fill             only creates the nodes that the other loads need
  *     bench_zookeeper heartbeat        sets one node of its own once a second
@@ -219,11 +220,40 @@ static void send_request(struct session *session, int32_t type, const char *path
     session->in_flight++;
 }
 
+/* Sends a transaction that creates the nodes with these numbers. */
+static void make_some(struct session *session, size_t from, size_t to)
+{
+    struct jute_out out = packet_begin(session);
+    char path[64];
+
+    jute_put_int(&out, ++session->xid);
+    jute_put_int(&out, TYPE_MULTI);
+    for (size_t i = from; i < to; i++) {
+        jute_put_int(&out, TYPE_CREATE);
+        jute_put_bool(&out, false);
+        jute_put_int(&out, -1);
+        (void)snprintf(path, sizeof(path), DIR "/n%zu", i);
+        put_create(&out, path, bench.bytes);
+    }
+    jute_put_int(&out, -1);
+    jute_put_bool(&out, true);
+    jute_put_int(&out, -1);
+    packet_end(session, &out);
+    session->sent_ns[(uint32_t)session->xid % IN_FLIGHT] = clock_monotonic_ns();
+    session->in_flight++;
+    flush(session);
+}
+
 static void send_next(struct session *session)
 {
     size_t node = bench.asked++ * 7919 % bench.nodes; /* The prime scatters the order. */
     char path[64];
 
+    if (strcmp(bench.what, "multi") == 0) {
+        size_t first = ((size_t)bench.pid << 32) + 20 * bench.created++;
+        make_some(session, first, first + 20);
+        return;
+    }
     if (strcmp(bench.what, "create") == 0) {
         int len = bench.dirs == 0
                       ? snprintf(path, sizeof(path), DIR)
@@ -463,29 +493,6 @@ static size_t count_made(void)
         end = bench.code == 0 ? end : node;
     }
     return made;
-}
-
-/* Sends a transaction that creates the nodes with these numbers. */
-static void make_some(struct session *session, size_t from, size_t to)
-{
-    struct jute_out out = packet_begin(session);
-    char path[64];
-
-    jute_put_int(&out, ++session->xid);
-    jute_put_int(&out, TYPE_MULTI);
-    for (size_t i = from; i < to; i++) {
-        jute_put_int(&out, TYPE_CREATE);
-        jute_put_bool(&out, false);
-        jute_put_int(&out, -1);
-        (void)snprintf(path, sizeof(path), DIR "/n%zu", i);
-        put_create(&out, path, bench.bytes);
-    }
-    jute_put_int(&out, -1);
-    jute_put_bool(&out, true);
-    jute_put_int(&out, -1);
-    packet_end(session, &out);
-    session->in_flight++;
-    flush(session);
 }
 
 static void make_nodes(void)

@@ -3,13 +3,11 @@
 # hold_request.py LISTEN REPLICA TEXT SCRIPT CLIENT...: runs CLIENT, and passes its connection from the Unix socket
 # LISTEN on to REPLICA. The first request that contains TEXT waits until the shell has run SCRIPT. Exits with the status
 # of CLIENT, or with an error if no request contained TEXT.
-import os
 import subprocess
 import sys
 import threading
 
 sys.dont_write_bytecode = True
-sys.path.append(os.path.join(os.path.dirname(__file__), '../lib'))
 import proxy  # noqa: E402
 
 listen, replica, text, script = sys.argv[1:5]
