@@ -32,6 +32,7 @@ name-cache   export NAME_CACHE=1 && make mount-tests && make soak-promises && ma
 no-names     export NO_NAME_CACHE=1 && make mount-tests && make soak-promises SECONDS=300
 names-old    export NAME_CACHE=1 && ONLY=kernel/debian make check && tests/kernel/debian11.sh
 upgrade      tests/upgrade.sh
+previous     tests/previous_release.sh
 packages     make -j "$(nproc)" all && tests/bats.bash tests/release/upgrade.bats
 release      tests/bats.bash tests/release/reproducible.bats
 workflow     tests/workflow.sh && make -j "$(nproc)" build/release/tests/cluster/free_ports && tests/bats.bash tests/release/workflow.bats

@@ -12,7 +12,7 @@ cd "$(dirname "$0")/.."
 if [ -z "${OLD_BIN:-}" ]; then
     old=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-old.XXXXXX")
     trap 'rm -rf "$old"' EXIT
-    git archive -o "$old/source.tar" "${1:-ccec10f0}"
+    git archive -o "$old/source.tar" "${1:-$(cat tests/last_release)}"
     tar -C "$old" -xf "$old/source.tar"
     "$old/packaging/deps.sh" build
     make -s -C "$old" -j"$(nproc)"

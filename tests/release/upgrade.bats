@@ -13,7 +13,7 @@ load ../lib/packages
 load ../lib/podman
 load ../lib/machines
 
-LAST_RELEASE=ccec10f0
+LAST_RELEASE=$(<"$BATS_TEST_DIRNAME/../last_release")
 MACHINES=(1 2 3 4)
 
 build_last_release()
