@@ -166,6 +166,7 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
     if (handle == NULL) {
         return NULL;
     }
+    inode->is_wanted = true;
     reader_adopt(mount, handle, kinode);
     handle->direct = (record->open_flags & FOPEN_DIRECT_IO) != 0;
     handle->flushes = (record->open_flags & FOPEN_NOFLUSH) == 0;

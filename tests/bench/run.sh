@@ -51,7 +51,7 @@ echo
 echo
 start_over
 for script in jobs.sh mount.sh inotify.sh failover.sh catchup.sh zookeeper.sh sweep.sh encrypted.sh \
-    mounts.sh mirror.sh follow.sh fair.sh; do
+    mounts.sh mirror.sh follow.sh logs.sh fair.sh; do
     tests/bench/$script
     echo
 done

@@ -89,6 +89,14 @@ static void update_content(struct mount *mount, struct inode *inode, const Wire_
     if (event->attr->mzxid != inode->attr.mzxid) {
         return; /* An answer was newer than the event. */
     }
+    /* Files that no program reads must not push the others out of the cache. So an event can only replace the content that
+     * a lookup or a prefetch has brought, and appends do not pile up. A running fetch or publish needs its content. */
+    if (!inode->is_wanted && inode->fetch == NULL && inode->publish == NULL) {
+        if (inode->content == NULL) {
+            return;
+        }
+        content_drop(mount, inode);
+    }
     struct content *content = content_after_event(content_take(mount, inode), event);
     if (content != NULL) {
         content_set(mount, inode, content);

@@ -52,6 +52,9 @@ struct inode {
     /* True if the kernel may have cached pages of the file. Pages of an old version (version.h) do not count, because
      * a change of the file leaves those pages valid. */
     bool pages;
+    /* A program has opened this file or read this link, or an earlier one with its name. Only then does the mount keep
+     * the content current. A lookup proves no interest, because the injection looks up every file that changes. */
+    bool is_wanted;
     bool has_range_locks; /* lock.c: programs of this host have requested range locks */
     /* mount->change_count when another host last renamed the node or removed one of its names. A path that the kernel
      * has resolved before that may be out of date. */

@@ -142,6 +142,7 @@ void prefetch_note_open(struct mount *mount, struct inode *inode, struct caller 
         content_drop(mount, inode);
     }
     prefetch_set_read(mount, inode);
+    inode->is_wanted = true;
     bool is_miss = !is_ahead && inode->attr.data_bytes > 0 && content_current(inode) == NULL;
     if (!reads || (!is_ahead && !is_miss)) {
         return;

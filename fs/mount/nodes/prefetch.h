@@ -36,7 +36,8 @@ void prefetch_note_listing(struct mount *mount, struct inode *dir, struct caller
 void prefetch_note_page(struct inode *dir, uint64_t from, const Wire__Answer *answer);
 
 /* Call when a program opens a file or reads a symlink, before the cached content is examined. `reads` is false if the
- * program needs no data. Drops data that was fetched ahead if the replica would refuse it to this caller. */
+ * program needs no data. Drops data that was fetched ahead if the replica would refuse it to this caller.
+ * Sets inode->is_wanted. */
 void prefetch_note_open(struct mount *mount, struct inode *inode, struct caller *caller,
                         bool reads);
 

@@ -49,6 +49,7 @@ static void keep_file(struct refill *refill, struct inode *inode)
 {
     inode_ref(inode);
     inode->refills++;
+    inode->is_wanted = true;
     release_file(refill);
     refill->inode = inode;
 }
@@ -99,9 +100,8 @@ static void note_name(struct mount *mount, uint64_t dir, ProtobufCBinaryData nam
                       bool has_node)
 {
     struct inode *old = inode_find(mount, old_ino);
-    /* A file that was only fetched ahead is not worth following. */
-    bool was_cached = old != NULL && old->content != NULL && old->ahead.unread_bytes == 0 &&
-                      inode_has_lookups(old);
+    bool was_cached =
+        old != NULL && old->is_wanted && old->content != NULL && inode_has_lookups(old);
     if (was_cached) {
         inode_ref(old); /* refill_of can release the last reference. */
     }

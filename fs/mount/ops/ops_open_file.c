@@ -86,6 +86,7 @@ static enum err open_file(struct task *task, struct kinode *kinode, bool created
         return ERR_MEMORY;
     }
     handle->caller = caller_ref(task->caller);
+    inode->is_wanted = true;
     handle_note_open(mount, handle);
     enum err err = reader_open(mount, handle, kinode, began_ns, replaced);
     if (err == ERR_OK && (flags & O_TRUNC) != 0 && !created) {
