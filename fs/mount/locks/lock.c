@@ -5,7 +5,8 @@
  * Invariant 1: a lock is recorded in its handle (a "note", owner.h) before it is requested. The note is written again
  * at the grant, because a close by another thread may have removed the note meanwhile. The note is dropped once the
  * ensemble has confirmed that the owner holds nothing. When the lease ends, a note alone does not make the handle dead
- * (lease.h). The program must also have been told that it has the lock.
+ * (lease.h). The program must also have been told that it has the lock. A waiter that leaves early drops its note too,
+ * because its task stays until it has undone the request.
  *
  * Invariant 2: an owner's earlier locks are released before its next request is sent (release.c).
  *
@@ -55,7 +56,7 @@ static bool is_of_same_owner(const struct lock_task *other, const struct lock_ta
 }
 
 /* True if an unlock of this owner is in progress. Also true while the mount is undoing an earlier request of the owner.
- * The program has already got EIO for that request. */
+ * The program has already got an error for that request. */
 static bool owner_is_busy(const struct lock_task *lock)
 {
     const struct mount *mount = lock->task.mount;
@@ -191,7 +192,7 @@ static void reply_granted(struct task *task)
     }
 }
 
-/* Releases a lock that was granted after the task had been answered with EIO. The owner keeps its other locks. If it
+/* Releases a lock that was granted after the task had been answered with an error. The owner keeps its other locks. If it
  * still has one through a dead handle, the unlock could release that too, so the close releases both. */
 static void unlock_lost(struct task *task)
 {
@@ -243,7 +244,7 @@ static void give_up(struct task *task)
     query_ticket((void *)task);
 }
 
-/* Undoes the request of a task that has been answered with EIO and has no call in flight. */
+/* Undoes the request of a task that has been answered with an error and has no call in flight. */
 static void lose(struct task *task)
 {
     struct lock_task *lock = (void *)task;
@@ -256,6 +257,48 @@ static void lose(struct task *task)
     } else {
         task_end(task);
     }
+}
+
+/* True if the unlock that undoes a late grant could also release a lock on which a program relies. */
+static bool undoing_may_harm(const struct lock_task *lock)
+{
+    const struct lock_task *other = NULL;
+    DL_FOREACH2(lock->task.mount->locks->tasks, other, next)
+    {
+        if (other->task.req != NULL && is_of_same_owner(other, lock)) {
+            return true;
+        }
+    }
+    /* An flock(2) that had to queue has given up the owner's earlier lock. Only a later grant has a fence. */
+    bool has_unlocked = lock->wanted.space == WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK &&
+                        lock->ticket != 0 && !lock->task.has_lock;
+    const struct handle *handle = NULL;
+    DL_FOREACH2(lock->task.inode->handles, handle, next)
+    {
+        const struct release *noted = owner_find(handle, lock->wanted.space, lock->wanted.owner);
+        if (noted != NULL && noted->state == OWNER_GRANTED &&
+            (!has_unlocked || noted->fence != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Gives an interrupted waiter EINTR without the ensemble's answer, so that `flock -w` and kill(1) work in an outage. */
+static void leave(struct task *task)
+{
+    struct lock_task *lock = (void *)task;
+    /* The lock may be free and the replica only busy. Few programs expect EINTR then. */
+    bool expects_answer = !task->gave_up && mount_is_up_to_date(task->mount);
+    if (task_is_replying(task) || expects_answer || undoing_may_harm(lock)) {
+        return;
+    }
+    const struct release *noted = note_of(lock);
+    if (noted != NULL && noted->state == OWNER_REQUESTED) {
+        drop_note(lock); /* Otherwise the close would wait for an unlock. */
+    }
+    lock->has_left = true;
+    task_abandon(task, ERR_CANCELED);
 }
 
 void lock_granted(struct mount *mount, const Wire__Event *event)
@@ -494,11 +537,13 @@ static void ended(struct task *task)
         release_leave(task); /* The unlock continues without the task. */
     } else if (release != NULL && may_leave_lock(lock)) {
         release_begin(release, RELEASE_BEHIND_WRITES);
+    } else if (release != NULL && lock->has_left && task->err != ERR_OK && !is_refusal(task->err)) {
+        release_begin(release, RELEASE_AT_ONCE); /* The outcome is unknown. */
     } else {
         release_free(release);
     }
     if (task->req == NULL) {
-        lock_resume(task->mount); /* The task was already answered with EIO. */
+        lock_resume(task->mount); /* The task was already answered with an error. */
     } else if (task->err != ERR_OK && lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE) {
         note_failure(lock);
     }
@@ -643,6 +688,9 @@ void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct l
     struct lock_task *lock = lock_task_new(req, fi, wanted);
     if (lock == NULL) {
         return;
+    }
+    if (wanted->wait) {
+        lock->task.hooks.leave = leave;
     }
     bool is_unlock = wanted->type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
     if (!is_unlock && lock->task.mount->is_offline) {

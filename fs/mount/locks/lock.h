@@ -32,6 +32,7 @@ struct lock_task {
     struct handover_file *record; /* of the open file, or NULL */
     bool asks;                    /* the request has begun to lock or unlock; false for a query */
     bool awaits_turn;             /* waits for earlier unlocks */
+    bool has_left;                /* the program got EINTR before the ensemble answered */
     bool query_is_due;            /* a ticket query is due, but the client's queue was full */
     uint64_t ticket;              /* identifies the request in the ensemble's queue, or 0 */
     uint64_t session;             /* the session that owns the ticket */

@@ -27,6 +27,9 @@
  * exceeds the time that the client needs to cancel a write. */
 #define DEADLINE_SLACK_MS 2500u
 
+/* After a signal, the ensemble gets this long to cancel a lock request before the task's hook `leave` runs. */
+#define LEAVE_MS 1000u
+
 #define PAUSE_MS 1u
 
 static void on_timer(struct mount *mount);
@@ -39,6 +42,7 @@ static void on_interrupt(fuse_req_t req, void *arg)
     if (task->signalled_ms == 0) {
         task->signalled_ms = uv_now(task->mount->loop);
         task->interrupted_ms = task->signalled_ms + INTERRUPT_GRACE_MS;
+        task->leave_ms = task->signalled_ms + LEAVE_MS;
         timer_start(task->mount, &task->mount->tasks->timer, INTERRUPT_GRACE_MS, on_timer);
     }
 }
@@ -231,15 +235,16 @@ static void lost_call_done(struct task *task, enum err err, const Wire__Answer *
     task_end(task);
 }
 
-/* Answers with EIO. Afterwards the task has neither a request nor an open file. */
-static void answer_lost(struct task *task)
+/* Answers with the error. Afterwards the task has neither a request nor an open file. */
+static void answer_lost(struct task *task, enum err err)
 {
-    send_error(task, ERR_SESSION_EXPIRED);
+    send_error(task, err);
     task->req = NULL;
     task->handle = NULL;
     task->is_cut_off = false;
     task->gave_up = true;
     task->interrupted_ms = 0;
+    task->leave_ms = 0;
     task->deadline_ms = 0;
     if (task->hooks.lose == NULL) {
         task->answered = lost_call_done;
@@ -248,8 +253,13 @@ static void answer_lost(struct task *task)
 
 void task_lose(struct task *task)
 {
+    task_abandon(task, ERR_SESSION_EXPIRED);
+}
+
+void task_abandon(struct task *task, enum err err)
+{
     bool gave_up = task->gave_up;
-    answer_lost(task);
+    answer_lost(task, err);
     end_pause(task);
     order_leave(&task->in_order);
     content_fetch_cancel(&task->fetch);
@@ -355,7 +365,7 @@ static void call_answered(void *arg, enum err err, const Wire__Answer *answer)
         mount_note_outage(task->mount, err);
     }
     if (is_dead(task)) {
-        answer_lost(task);
+        answer_lost(task, ERR_SESSION_EXPIRED);
     }
     task->call = NULL;
     task->answered(task, err, answer);
@@ -653,11 +663,16 @@ static bool is_due(uint64_t at_ms, uint64_t now_ms)
     return at_ms != 0 && at_ms <= now_ms;
 }
 
+static bool is_leave_due(const struct task *task, uint64_t now_ms)
+{
+    return task->hooks.leave != NULL && is_due(task->leave_ms, now_ms);
+}
+
 /* Returns the first task whose signal check or deadline is due, or NULL. */
 static struct task *task_due(const struct mount *mount, uint64_t now_ms)
 {
     struct task *task = mount->tasks->first;
-    while (task != NULL && !is_due(task->interrupted_ms, now_ms) &&
+    while (task != NULL && !is_due(task->interrupted_ms, now_ms) && !is_leave_due(task, now_ms) &&
            !is_due(task->deadline_ms, now_ms)) {
         task = task->next;
     }
@@ -675,6 +690,9 @@ static void on_timer(struct mount *mount)
         } else if (is_due(task->interrupted_ms, now_ms)) {
             task->interrupted_ms = 0;
             task_interrupt(task);
+        } else if (is_leave_due(task, now_ms)) {
+            task->leave_ms = now_ms + INTERRUPT_GRACE_MS;
+            task->hooks.leave(task);
         } else if (task->hooks.give_up != NULL) {
             task_lose(task);
         } else if (!extend_deadline(task)) {

@@ -83,6 +83,7 @@ struct task {
     uint64_t deadline_ms;
     uint64_t signalled_ms;   /* when the caller received a signal, or 0 */
     uint64_t interrupted_ms; /* next time to check whether the signal ends the wait, or 0 */
+    uint64_t leave_ms;       /* next time to call hooks.leave, or 0 */
     bool has_asked;          /* the task has waited for a replica */
     bool uninterruptible;
     bool has_no_deadline; /* the task's calls have no deadline */
@@ -101,6 +102,8 @@ struct task {
         /* Called instead of task_end for a lost task that has no call in flight. */
         void (*lose)(struct task *task);
         void (*give_up)(struct task *task); /* cancels the task's queued lock request */
+        /* Called again and again if a signal has not ended the wait within a second. It may call task_abandon. */
+        void (*leave)(struct task *task);
         /* Returns the time of the latest progress of the work that the task awaits. */
         uint64_t (*progress_ms)(const struct task *task);
         void (*failing)(struct task *task,
@@ -175,6 +178,9 @@ void task_fail_in_order(struct task *task, enum err err);
 
 /* Replies with EIO to a task of a dead open file, whatever the task is waiting for. */
 void task_lose(struct task *task);
+
+/* Like task_lose, but answers with `err`. */
+void task_abandon(struct task *task, enum err err);
 
 /* Calls task_lose for every task of a dead open file. */
 void task_lose_dead(struct mount *mount);
