@@ -151,11 +151,21 @@ static void forward_signal(struct keeper *keeper, int number)
     (void)kill(-program, number);
 }
 
+/* The program and its writes have ended, so giving up only makes the lock last longer. A further signal adds no time. */
+static void on_signal_in_cleanup(struct keeper *keeper, int number)
+{
+    if (launcher_asks_to_end(number) && !uv_is_active((uv_handle_t *)&keeper->deadline)) {
+        keeper->was_asked_to_end = true;
+        keeper_limit_wait(keeper, LEAVE_MS);
+    }
+}
+
 static void on_signal(uv_signal_t *handle, int number)
 {
     struct keeper *keeper = handle->data;
 
     if (keeper->is_cleaning_up) {
+        on_signal_in_cleanup(keeper, number);
         return;
     }
     keeper->was_asked_to_end = keeper->was_asked_to_end || launcher_asks_to_end(number);

@@ -42,7 +42,7 @@ struct keeper {
     bool orphaned;   /* the launcher is gone */
     bool timed_out;  /* the timeout of keeper_limit_wait has expired */
     bool running;
-    /* set by keeper_begin_cleanup; signals no longer set ctl->interrupted */
+    /* set by keeper_begin_cleanup; a signal sets ctl->interrupted only after some seconds */
     bool is_cleaning_up;
     bool is_terminating;      /* the program was asked to end, because the lease has ended */
     bool was_asked_to_end;    /* by a signal to quorumctl */
@@ -98,6 +98,6 @@ bool keeper_starts_over(const struct keeper *keeper);
  * keeper.work. This prevents that, and returns true if it would have happened. */
 bool keeper_cancel_restart(struct keeper *keeper);
 
-/* Call after the program has ended, before releasing locks and nodes. From now on signals do not cancel requests, and
- * each request waits for up to one session timeout, or for a few seconds if the program was asked to end. */
+/* Call after the program has ended, before releasing locks and nodes. From now on each request waits for up to one
+ * session timeout. A signal to end, whether earlier or later, shortens that to a few seconds. */
 void keeper_begin_cleanup(struct keeper *keeper);
