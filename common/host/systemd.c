@@ -63,6 +63,16 @@ void systemd_notify(const char *format, ...)
     (void)disk_close(send_text(path, SOCK_DGRAM, state), 0);
 }
 
+void systemd_show_status(const char *text)
+{
+    const char *path = getenv("NOTIFY_SOCKET");
+    char state[STATE_BYTES];
+    if (path != NULL) {
+        (void)snprintf(state, sizeof state, "STATUS=%.*s", (int)strcspn(text, "\n\r"), text);
+        (void)disk_close(send_text(path, SOCK_DGRAM | SOCK_NONBLOCK, state), 0);
+    }
+}
+
 uint64_t systemd_watchdog_us(void)
 {
     const char *time = getenv("WATCHDOG_USEC");

@@ -11,6 +11,9 @@
 /* Sends a state such as "READY=1" to the service manager, as sd_notify(3) does. A long state is cut. */
 void systemd_notify(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
+/* Sends the first line of the text as the unit's status. Drops it rather than wait for a busy service manager. */
+void systemd_show_status(const char *text);
+
 /* Returns the time within which this process must send "WATCHDOG=1", or 0 if it need not. */
 uint64_t systemd_watchdog_us(void);
 

@@ -42,6 +42,7 @@
 #include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/ops/dispatch.h"
 #include "fs/mount/ops/ops.h"
+#include "fs/mount/outage_report.h"
 #include "fs/mount/publish/publish.h"
 #include "fs/mount/reload.h"
 #include "fs/mount/supervisor.h"
@@ -79,6 +80,7 @@ struct life {
     bool is_delayed;           /* the start has taken longer than START_DEADLINE_MS */
     const struct tls_psk *key; /* given.key, or that of the previous process */
     struct reload reload;
+    struct outage_report outage_report;
     int exit_code;
     uint64_t inherited_losses;
     struct former_session former_session;
@@ -255,6 +257,7 @@ static void on_serving(void *arg)
     supervisor_serving(device_descriptor(life->mount.device),
                        device_can_resend(life->mount.device));
     report_start(life, "");
+    outage_report_start(&life->outage_report, &life->mount);
     former_session_end(&life->former_session, &life->mount);
     if (!mount_is_whole_tree(&life->mount)) {
         CHECK(uv_timer_start(&life->root_timer, look_for_root, ROOT_TICK_MS, ROOT_TICK_MS) == 0);
@@ -560,6 +563,7 @@ static void on_start_deadline(uv_timer_t *timer)
     }
     life->is_delayed = true;
     log_warn("life", "start_waits", "reason=\"%s\"", (const char *)life->error.data);
+    supervisor_show_status("Outage:", "the start waits for the ensemble");
     if (life->options->background) {
         life->given.delayed((const char *)life->error.data);
     }

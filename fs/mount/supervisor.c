@@ -53,11 +53,13 @@
 #define PAUSE_MS      100u   /* base pause before a restart; each earlier failure doubles it */
 #define PAUSE_MS_MAX  30000u
 #define STUCK_MS      1000 /* interval between checks for a stuck process */
+#define STATUS_BYTES  256u /* of a MESSAGE_STATUS; enough for one line of systemctl */
 
 /* The bytes that the serving process sends to the supervisor. */
 enum message {
     MESSAGE_NEXT, /* the first says "ready" and carries the device; each further one asks for a trial */
     MESSAGE_LACKS_RESEND,
+    MESSAGE_STATUS, /* a text for systemd follows, which listens only to the supervisor */
 };
 
 static struct {
@@ -73,6 +75,7 @@ static struct {
     int device;
     bool lacks_resend;     /* the requests that a killed process has read would never be answered */
     uint64_t stopped_jobs; /* before this start */
+    char status[STATUS_BYTES]; /* the last MESSAGE_STATUS that was sent */
 } supervisor = {.dir = -1, .memory = -1, .device = -1};
 
 static struct stopper stopper;
@@ -219,6 +222,16 @@ void supervisor_serving(int device, bool can_resend)
     }
 }
 
+void supervisor_show_status(const char *state, const char *detail)
+{
+    char message[STATUS_BYTES] = {MESSAGE_STATUS};
+    (void)snprintf(message + 1, sizeof message - 1, "%s %s", state, detail);
+    if (strcmp(message, supervisor.status) != 0 &&
+        send(supervisor.ends[1], message, strlen(message), MSG_NOSIGNAL | MSG_DONTWAIT) > 0) {
+        memcpy(supervisor.status, message, sizeof message);
+    }
+}
+
 bool supervisor_trial_begin(void)
 {
     return send(supervisor.ends[1], "", 1, MSG_NOSIGNAL) == 1;
@@ -357,12 +370,14 @@ static bool is_stuck(struct watch *watch)
 /* Handles one message of the serving process. Returns false at the end of the file. */
 static bool on_message(struct watch *watch)
 {
-    char byte = 0;
-    if (recv(supervisor.ends[0], &byte, 1, MSG_PEEK) != 1) {
+    char message[STATUS_BYTES] = "";
+    if (recv(supervisor.ends[0], message, sizeof message - 1, MSG_PEEK) < 1) {
         return false;
     }
     int device = injector_receive(supervisor.ends[0]);
-    if (byte == MESSAGE_LACKS_RESEND) {
+    if (message[0] == MESSAGE_STATUS) {
+        systemd_show_status(message + 1);
+    } else if (message[0] == MESSAGE_LACKS_RESEND) {
         supervisor.lacks_resend = true;
     } else if (watch->served_ms == 0) {
         take_device(device);

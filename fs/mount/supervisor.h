@@ -50,6 +50,9 @@ struct job_table *supervisor_jobs(void);
  * kernel can resend requests, the next process takes it over only after supervisor_restart. */
 void supervisor_serving(int device, bool can_resend);
 
+/* Makes `systemctl status` show these two texts in one line. Never waits, and sends only a line that has changed. */
+void supervisor_show_status(const char *state, const char *detail);
+
 enum supervisor_trial {
     SUPERVISOR_TRIAL_RUNS,   /* the installed program has no result yet */
     SUPERVISOR_TRIAL_PASSED, /* it has reached the ensemble, and may take over */
