@@ -142,7 +142,7 @@ check_layers()
         }
         if (halves[1] == "libraries") {
             libraries = libraries " " halves[2]
-        } else if (halves[1] !~ /^(symbols|calls)$/) {
+        } else if (halves[1] !~ /^(pure|symbols|calls)$/) {
             rows++
             left[rows] = halves[1]
             right[rows] = halves[2]
@@ -203,7 +203,7 @@ check_circles()
         }
         return word
     }
-    /^[a-z][^ ]* *:/ && $1 !~ /^(tests|libraries|symbols|calls)/ {
+    /^[a-z][^ ]* *:/ && $1 !~ /^(tests|libraries|pure|symbols|calls)/ {
         from = folder_of($1)
         for (i = 2; i <= NF; i++) {
             to = folder_of($i)
@@ -297,12 +297,13 @@ check_calls()
         }'
 }
 
-# Checks that server/raft and server/tree use only the external symbols that layers.txt allows.
+# Checks that the pure directories use only the external symbols that layers.txt allows.
 check_symbols()
 {
     allowed=$(sed -n 's/^symbols *: *//p' tests/layers.txt | tr -s ' \n' '|')
-    for folder in raft tree; do
-        objects=$(objects_of "server/$folder")
+    read -r -a folders < <(sed -n 's/^pure *: *//p' tests/layers.txt)
+    for folder in "${folders[@]}"; do
+        objects=$(objects_of "$folder")
         echo "$objects" >>"$files"
         # Symbols that another object of the same directory defines are allowed.
         echo "$objects" | xargs nm --defined-only -A | awk '{ print $NF }' | sort -u >"$work/own"

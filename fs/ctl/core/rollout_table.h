@@ -6,6 +6,8 @@
 
 #include "fs/ctl/core/ctl.h"
 
+#define PIN_NOBODY "," /* patterns that match no host */
+
 /* Must start zeroed. */
 struct rollout_table {
     size_t row_count;

@@ -5,7 +5,6 @@
 #include "fs/ctl/deploy_machine/machine_action.h"
 
 #include "common/base/plant.h"
-#include "fs/ctl/rollout/rollout.h"
 
 #define POLL_MS        100u
 #define PAGES_PER_POLL 4u /* a larger table is polled less often */

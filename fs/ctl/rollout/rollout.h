@@ -8,7 +8,6 @@
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/rollout_table.h"
 
-#define PIN_NOBODY          "," /* patterns that match no host */
 #define ROLLOUT_WAIT_MS_MAX (366 * UINT64_C(86400000))
 
 /* The session timeout of a deploy. Its hosts roll back when the session ends, so it must outlast a short outage. */
