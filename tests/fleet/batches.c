@@ -237,6 +237,18 @@ static bool bakes_follow_stages_and_no_tolerance_hurries_a_batch(void)
            count_hosts_on(job->versions[0]) == world.host_count;
 }
 
+static bool a_batch_waits_for_a_tolerated_host_in_its_splay(void)
+{
+    const struct deploy_policy policy = {.batch.value = world.batch,
+                                         .tolerance = {true, SHARE_WHOLE}};
+
+    for (size_t i = 0; i < world.host_count; i++) {
+        world.hosts[i].agent.schedule.delay_ms = dice(0, SECONDS(60));
+    }
+    struct job *job = start(policy, EFFECT_NONE);
+    return run_to_end(job) == DEPLOY_DONE && count_hosts_on(job->versions[0]) == world.host_count;
+}
+
 static const struct scenario scenarios[] = {
     SCENARIO(the_next_deploy_inherits_the_batch_and_restarts_each_host_once),
     SCENARIO(an_abort_goes_back_in_batches_even_after_a_killed_one),
@@ -245,6 +257,7 @@ static const struct scenario scenarios[] = {
     SCENARIO(a_held_host_outlasts_a_stop_and_a_slow_boot_but_a_new_one_is_pinned),
     SCENARIO(a_failed_first_batch_rolls_back_unless_a_host_is_ahead),
     SCENARIO(bakes_follow_stages_and_no_tolerance_hurries_a_batch),
+    SCENARIO(a_batch_waits_for_a_tolerated_host_in_its_splay),
 };
 
 void batches_run_scenario(uint64_t number, size_t host_count)

@@ -302,8 +302,9 @@ static enum standing standing_of_silent(const struct look *look, const Wire__Rol
     }
     bool is_spared = memory->asked_ms <= fleet->overdue_ms ||
                      (!host->was_healthy && waited_ms >= FLEET_GRACE_MS);
-    bool fills_batch =
-        fleet->batches.size != 0 && host->report->is_busy && waited_ms < FLEET_RESTART_MS;
+    /* A host says nothing during its splay. No batch follows a rollback. */
+    bool may_restart = host->report->is_busy || (!host->has_tried && fleet->mark_zxid == 0);
+    bool fills_batch = fleet->batches.size != 0 && may_restart && waited_ms < FLEET_RESTART_MS;
     bool is_late = fleet->has_limit ? waited_ms >= fleet->wait_ms : is_spared && !fills_batch;
     return is_late ? STANDING_SLOW : STANDING_PENDING;
 }

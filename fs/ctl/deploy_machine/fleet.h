@@ -15,7 +15,7 @@
 /* Without a limit from the user, a deploy waits this long for a host that it can do without. It lets a service restart
  * and pass its health check. */
 #define FLEET_GRACE_MS 30000u
-/* With batches, it waits this long for a host that says that it is busy, because the next restart must not overlap. */
+/* With batches, it waits this long for a host that is busy or in its splay, because the next restart must not overlap. */
 #define FLEET_RESTART_MS 300000u
 
 /* The state of a host in a deploy. The order matters: from STANDING_PENDING on, a stage has reached the host. */
