@@ -164,6 +164,44 @@ To go back*deploy --abort /config/app*" deploy "not-$THIRD" --batch 30% -m "it's
     installed "$FIRST" v1 v2
 }
 
+@test "the command to go on keeps the backslashes, quotes and line ends of its arguments" {
+    q create '/config/app/local[1]' precious
+    three_hosts
+    run -3 deploy "not-$THIRD" --batch 1 --exclude 'local\[1]' -m $'it\'s\nnew'
+    command=$(sed -n '/To go on/{n;s/quorumctl/q/p}' <<<"$output")
+    echo v3 >"$T/new/conf"
+    eval "$command"
+    prints precious q get '/config/app/local[1]'
+    prints "*note: it's*x0anew" q log -n 1 /config/app
+}
+
+@test "rollout wait --undo leaves the change of a stopped deploy in the tree" {
+    three_hosts
+    start_deploy "not-$SECOND" --batch 1 --tolerate 1 --bake 10m
+    DEPLOY=$!
+    wait_for 20 status_gives '.paths[0].pin.baking'
+    start_ctl 1 rollout wait --undo -w 60 /config/app >"$T/undo.log" 2>&1
+    undo=$!
+    sleep 1 # duration: lets it see the refusal; it prints nothing while it waits for the deploy
+    kill -KILL "$DEPLOY"
+    expire
+    wait "$undo" || cat "$T/undo.log"
+    prints "not-$SECOND" q get /config/app/conf
+}
+
+@test "an abort by a quorumctl of 0.8.0 sends all held hosts back at once" {
+    [[ -n ${OLD_BIN:-} && $("$OLD_BIN/quorumctl" deploy --help) != *--batch* ]] || skip "needs that release in OLD_BIN"
+    leave_two_ahead
+    touch "$T/$FIRST.slow" "$T/$SECOND.slow"
+    in_background "$OLD_BIN/quorumctl" --server "unix:$T/1/sock" deploy --abort /config/app >"$T/abort.log" 2>&1
+    DEPLOY=$!
+    wait_for 20 installed "$FIRST" v1 "not-$THIRD" v1
+    wait_for 20 installed "$SECOND" v1 "not-$THIRD" v1
+    rm "$T"/*.slow
+    ends_with 0 abort '*Rolled back*3 hosts run*'
+    is_unpinned
+}
+
 @test "a batch needs feature level 21" {
     stop_replica 1
     rm -r "$T/1/data"

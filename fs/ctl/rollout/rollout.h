@@ -106,7 +106,7 @@ const char *rollout_failed_step(const Wire__HostReport *report);
 void rollout_print_output(const Wire__HostReport *report);
 /* Formats a duration as in "1h5m", "2m10s" or "7s", rounded up. */
 struct ctl_text rollout_duration_text(uint64_t ms);
-/* Prints a blank and the text, as one word for a shell. */
+/* Prints a blank and a text from ctl_escape, as one word for a shell. */
 void rollout_print_argument(FILE *file, const char *text);
 /* Prints, indented, the command that aborts the deploy of this row. */
 void rollout_print_abort(FILE *file, const Wire__Rollout *row);

@@ -134,10 +134,12 @@ void rollout_print_argument(FILE *file, const char *text)
 {
     bool is_plain = text[0] != '\0' && strpbrk(text, " !\"#$&'()*;<>?[\\]^`{|}~") == NULL;
     const char *quote = is_plain ? "" : "'";
+    bool has_escapes = strchr(text, '\\') != NULL; /* a shell decodes \xNN only within $'...' */
+    const char *before_quote = has_escapes ? "\\" : "'\\'";
 
-    (void)fprintf(file, " %s", quote);
+    (void)fprintf(file, " %s%s", has_escapes ? "$" : "", quote);
     for (; *text != '\0'; text++) {
-        (void)fprintf(file, "%s%c", *text == '\'' ? "'\\'" : "", *text);
+        (void)fprintf(file, "%s%c", *text == '\'' ? before_quote : "", *text);
     }
     (void)fputs(quote, file);
 }

@@ -28,6 +28,7 @@ enum outcome {
     ROLLBACK_SAME,
     ROLLBACK_KEPT,
     ROLLBACK_DEPLOYING,
+    ROLLBACK_STOPPED,
     ROLLBACK_EXPIRED,
     ROLLBACK_FAILED,
 };
@@ -46,6 +47,7 @@ static const struct {
     [ROLLBACK_SAME] = {"same", "it already equals the last version that worked"},
     [ROLLBACK_KEPT] = {"accepted", "most hosts run it, and its deploy has kept it"},
     [ROLLBACK_DEPLOYING] = {"deploying", "a deploy is running, and decides that itself"},
+    [ROLLBACK_STOPPED] = {"deploying", "a deploy has stopped; deploy again, or run deploy --abort"},
     [ROLLBACK_EXPIRED] = {"failed", "the history no longer has the last version that worked"},
     [ROLLBACK_FAILED] = {"failed", "the restore has failed"},
 };
@@ -120,6 +122,9 @@ static bool may_restore(void *arg, struct subtree *past, struct subtree *today)
                !rollback->row->is_abandoned &&
                deploy_log_is_by(wire_text(last.writer), DEPLOY_PROGRAM)) {
         rollback->outcome = ROLLBACK_DEPLOYING;
+    } else if (rollback->row != NULL && rollback->row->batch != 0 &&
+               deploy_log_is_by(wire_text(last.writer), DEPLOY_PROGRAM)) {
+        rollback->outcome = ROLLBACK_STOPPED;
     } else if (is_kept_by_deploy(rollback->row, &last)) {
         rollback->outcome = ROLLBACK_KEPT;
     } else if (rollback->good_zxid < past->zxid && !is_older(past, rollback->good_zxid)) {
