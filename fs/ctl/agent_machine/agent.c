@@ -10,13 +10,15 @@
  *   3. Neither an error of the host nor a signal makes the agent report a refusal.
  *   4. Every new version is reported, even if no command ran, because a deploy waits for that report.
  *   5. A failed probe never brings back a version with which the service was just as unhealthy.
- *   6. A report on a version that the host runs follows a probe, or shows a crash. A deploy ends its bake with that report.
+ *   6. A report on a version that the host runs follows a probe, or shows a crash, unless the host is pinned. A deploy ends its
+ *      bake with that report.
  */
 #include "fs/ctl/agent_machine/agent.h"
 
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/plant.h"
 #include "fs/ctl/agent_machine/agent_step.h"
 
 #define BOOT_AGAIN_MS 2000u /* the first pause of plan_boot_try; it doubles */
@@ -174,6 +176,44 @@ static struct agent_action start(struct agent *agent)
     return recover(agent);
 }
 
+/* ---- the invariants, by their numbers ---- */
+
+static void check_refusal(const struct agent *agent, enum agent_state from)
+{
+    enum verdict before = agent->host.before;
+
+    CHECK(agent->event.result != AGENT_TRANSIENT);                                    /* 3 */
+    CHECK(!agent->event.is_stopping || agent->round.outcome != AGENT_OUTCOME_REPORT); /* 3 */
+    if (from == AGENT_PROVING && (before == VERDICT_FAILING || before == VERDICT_DEAD)) {
+        CHECK(before == VERDICT_FAILING && agent->health.verdict == VERDICT_DEAD); /* 5 */
+    }
+}
+
+/* `action` follows the state `from`. */
+static void check_step(const struct agent *agent, enum agent_state from, struct agent_action action)
+{
+    const struct agent_host *host = &agent->host;
+
+    if (action.kind == AGENT_DO_COMMIT) {
+        CHECK(from == AGENT_RELOADING || from == AGENT_PROVING); /* 1 */
+    } else if (action.kind == AGENT_DO_ABORT) {
+        CHECK(!host->owes_reload || from == AGENT_RELOADING_BACK); /* 1 */
+    } else if (agent->state == AGENT_RELOADING) {
+        CHECK(host->owes_reload && host->running_content == 0); /* 2 */
+    } else if (action.kind == AGENT_DO_RELEASE) {
+        CHECK(agent->round.outcome != AGENT_OUTCOME_REPORT || from == AGENT_REPORTING); /* 4 */
+    } else if (action.kind == AGENT_DO_WAIT) {
+        CHECK_OP(action.at_ms, <=, schedule_due_ms(&agent->schedule)); /* that of schedule.c */
+    }
+    if ((action.notes & AGENT_NOTE_REFUSED) != 0) {
+        check_refusal(agent, from);
+    }
+    if ((action.notes & AGENT_NOTE_ADOPTED) != 0 && from == AGENT_FETCHING) {
+        CHECK(PLANT_IS_ACTIVE || !step_has_probes(agent) || agent->health.verdict == VERDICT_DEAD ||
+              agent->round.version.is_pinned); /* 6 */
+    }
+}
+
 /* ---- the interface ---- */
 
 static const struct {
@@ -228,8 +268,10 @@ struct agent_action agent_step(struct agent *agent, const struct agent_event *ev
     if (states[agent->state].is_probing && step_take_probe(agent)) {
         return step_enter_at(agent, agent->state, AGENT_DO_PROBE, event->now_ms + PROBE_AGAIN_MS);
     }
-    struct agent_action action = states[agent->state].next(agent);
+    enum agent_state from = agent->state;
+    struct agent_action action = states[from].next(agent);
     action.notes = agent->notes;
+    check_step(agent, from, action);
     return action;
 }
 

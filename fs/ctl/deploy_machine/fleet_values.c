@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/plant.h"
 #include "fs/ctl/deploy_machine/fleet.h"
 
@@ -198,6 +199,15 @@ static struct evidence gather_evidence(const struct fleet *fleet, const struct f
     return evidence;
 }
 
+/* Asserts the invariant for a line that passes without proof. */
+static void check_none_was_healthy(const struct fleet *fleet, const struct fleet_line *line)
+{
+    for (size_t i = 0; i < fleet->host_count; i++) {
+        const struct fleet_host *host = &fleet->hosts[i];
+        CHECK(PLANT_IS_ACTIVE || !host->was_healthy || worth_of(line, host) == 0);
+    }
+}
+
 const struct fleet_line *fleet_check_lines(const struct fleet *fleet, struct fleet_verdict *verdict)
 {
     bool has_room = fleet->reach.extra_rank_count < STAGE_EXTRA_RANKS_MAX;
@@ -219,6 +229,8 @@ const struct fleet_line *fleet_check_lines(const struct fleet *fleet, struct fle
         /* The host of a line may have shut down, or a better one may have come online. */
         if (has_room && find_better_host(fleet, line) != NULL) {
             uncovered = line;
+        } else if (has_room && evidence.proven == REACH_NO) {
+            check_none_was_healthy(fleet, line);
         }
     }
     if (uncovered != NULL) {

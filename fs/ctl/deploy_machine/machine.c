@@ -2,7 +2,7 @@
  *
  * The state machine of a deploy. See machine.h.
  *
- * Invariants:
+ * Invariants, which machine_check and end_stage assert:
  *   1. Each transaction, and each release of hosts, names lock_zxid and state_zxid. So the replicas refuse it if another
  *      deploy has taken over, or if somebody else has changed the path, however late the request arrives.
  *   2. While is_untested is set, the pin stays at the last good version. The replicas close it when the session ends, so
@@ -10,12 +10,13 @@
  *   3. Only the session that has watched a stage widens, narrows or commits it. After that session, the hosts have rolled back.
  *   4. The action depends only on the state, so the machine can repeat it after an outage.
  *   5. A bake ends with a roll call. A host passes it only with a report on a state that it has read after the bake.
- *   6. With batches, the pin advances only if no host but those of the first batch is ahead of it.
+ *   6. With batches, the pin advances only if no host but those of the first batch is ahead of it, or in the last batch.
  */
 #include "fs/ctl/deploy_machine/machine.h"
 
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/plant.h"
 #include "common/base/version.h"
 #include "fs/ctl/deploy_machine/machine_action.h"
@@ -485,6 +486,7 @@ static enum machine_state end_stage(struct machine *machine)
     if (has_failed(machine)) {
         return fail_in_steps(machine, machine->result);
     }
+    CHECK(PLANT_IS_ACTIVE || machine->policy->bake_ms == 0 || machine->calls_roll); /* 5 */
     if (!machine_admits_all(machine)) {
         return begin_stage(machine, machine->stage + 1);
     }
@@ -785,8 +787,10 @@ struct machine_action machine_step(struct machine *machine, const struct machine
         machine->fewest_awaited = UINT64_MAX;
         machine->grace_ms = 0;
     }
-    return (struct machine_action){
+    const struct machine_action action = {
         .action = actions[next],
         .pause_ms = is_outage(event->err) ? RETRY_MS : machine_poll_pause_ms(machine),
         .op = actions[next] == DO_PIN ? machine_pin_op(machine) : NULL};
+    machine_check(machine, &action);
+    return action;
 }

@@ -4,6 +4,7 @@
  */
 #include "fs/ctl/deploy_machine/machine_action.h"
 
+#include "common/base/check.h"
 #include "common/base/plant.h"
 
 #define POLL_MS        100u
@@ -88,6 +89,41 @@ uint64_t machine_poll_pause_ms(const struct machine *machine)
     bool is_quick = machine->poll_count <= QUICK_POLLS_MAX &&
                     table->report_count <= QUICK_REPORTS_MAX && table->pages.count <= 1;
     return is_quick ? QUICK_POLL_MS : POLL_MS * (1 + table->pages.count / PAGES_PER_POLL);
+}
+
+/* The numbers are those of the invariants. */
+static void check_pin_op(const struct machine *machine, const Wire__RolloutOp *op)
+{
+    const struct fleet *fleet = &machine->fleet;
+
+    CHECK_OP(op->lock_zxid, ==, machine->lock_zxid); /* 1 */
+    if (machine->stage != 0 && machine->state != MACHINE_RESUMING) {
+        CHECK_OP(op->change_zxid, ==, machine->state_zxid); /* 1 */
+    }
+    if (machine->is_untested && op->only.len == 0) {
+        CHECK(machine_admits_all(machine) && machine->result <= DEPLOY_PARTIAL); /* 2 */
+    }
+    if (machine->is_untested && op->advances) {
+        CHECK(machine_admits_all(machine) && machine->feature_level < FEATURE_LIVE_STAGES); /* 2 */
+    }
+    if (machine_is_stage_live(machine) || machine_is_stepping_back(machine)) {
+        CHECK(op->same_session); /* 3 */
+    }
+    if (op->advances && !fleet->reach.is_all) {
+        CHECK(fleet->batches.number <= 1 && machine->leftover != LEFTOVER_HOSTS_AHEAD); /* 6 */
+    }
+}
+
+void machine_check(const struct machine *machine, const struct machine_action *action)
+{
+    if (PLANT_IS_ACTIVE || action->action == DO_POLL || action->action == DO_EXIT) {
+        return;
+    }
+    /* 1: the fleet remembers the lock after the machine has lost it. */
+    CHECK_OP(machine->lock_zxid, ==, machine->fleet.lock_zxid);
+    if (action->op != NULL) {
+        check_pin_op(machine, action->op);
+    }
 }
 
 Wire__RolloutOp *machine_lock_op(struct machine *machine, ProtobufCBinaryData deployer)

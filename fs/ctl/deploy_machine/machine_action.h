@@ -30,3 +30,6 @@ Wire__RolloutOp *machine_pin_op(struct machine *machine);
 
 /* Returns the pause before the next poll of the present state. */
 uint64_t machine_poll_pause_ms(const struct machine *machine);
+
+/* Asserts that the action of the present state keeps the invariants of machine.c. */
+void machine_check(const struct machine *machine, const struct machine_action *action);

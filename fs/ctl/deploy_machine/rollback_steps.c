@@ -151,6 +151,9 @@ enum err rollback_steps_narrow(struct rollback_steps *steps, const struct fleet 
     }
     uint32_t whole_stage = kept.count > steps->ranks_max ? steps->stage : 0;
     CHECK_OP(whole_stage, <=, steps->whole_stage);
+    for (size_t i = 0; steps->whole_stage == 0 && i < kept.count; i++) {
+        CHECK(has_rank(&steps->kept, kept.items[i]));
+    }
     *out_has_changed =
         whole_stage != steps->whole_stage || (whole_stage == 0 && kept.count != steps->kept.count);
     ARRAY_DONE(&steps->kept);
