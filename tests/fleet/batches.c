@@ -26,15 +26,17 @@ static const struct job *last_mover(void)
     return last;
 }
 
-/* True if the host has joined the first batch for a path or a value, and no other batch has followed. */
+/* True if the host has joined the first batch for a path or a value, or by coming online, and no other batch has followed. */
 static bool is_added(const struct job *job, const struct host *host)
 {
     uint64_t rank = pin_rank(name_of((const uint8_t *)host->name, strlen(host->name)));
     struct fleet_reach added = job->first_batch;
+    bool is_late = MAX(host->disturbed_ms, host->link.back_ms) >= job->locked_ms &&
+                   fleet_reach_has(&job->first_batch, rank);
 
     added.rank = 0;
     added.is_all = false;
-    return job->machine.fleet.batches.number == 1 && fleet_reach_has(&added, rank);
+    return job->machine.fleet.batches.number == 1 && (is_late || fleet_reach_has(&added, rank));
 }
 
 /* True if the host was healthy and online when it chose its version. One that boots or returns catches up at once. */
