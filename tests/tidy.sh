@@ -325,6 +325,9 @@ check_banned()
         sed -E "s/^([^ ]+) .*\b($functions)[[:space:]]*\($/\1 banned function \2/"
     # A typedef of a function type is allowed. A typedef that hides a struct or a number is not.
     without_comments | grep -E '^[^ ]+ +typedef [^(]*$' | sed -E 's/^([^ ]+) .*/\1 typedef/'
+    # A message that bypasses that module has no JSON, and no priority in the journal.
+    without_comments | grep -E '^fs/ctl/.*"quorumctl:' | grep -v '^fs/ctl/core/message[.]c:' |
+        sed -E 's|^([^ ]+) .*|\1 the prefix of a message; use fs/ctl/core/message.h|'
     # The word is cut in two so that this file does not contain it.
     xargs -r grep -n -w -E "TO""DO|FIX""ME|X""XX|HA""CK" <"$files" | sed 's/$/ (unfinished)/'
 }

@@ -95,7 +95,8 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
     wait_for 10 ctl_any stat /team/l
     fails_with "(ACCESS)" guest --mount "$T/part" lock /roots -- true
     mount -o remount,bind,ro "$T/part"
-    fails_with "the mount is read-only; use --key" guest lock "$T/part/l" -- true
+    fails_with "the mount is read-only; use --key, or flock(1)" guest lock "$T/part/l" -- true
+    fails_with "use --key, or read the runs in the job's file" guest once --check 1h "$T/part/l"
 }
 
 @test "a mount without a key passes requests on when its socket is out of reach" {

@@ -57,6 +57,7 @@ load ../lib/fresh_hosts
         on_host 2 quorumctl setup $HOSTS_ARE <<<AAAA-BBBB-CCCC-DDDD
     fails 1 "*this host is not in the list*" on_host 2 quorumctl setup 10.77.0.1 10.77.0.3 </dev/null
     fails 1 "*a code is needed*" on_host 2 quorumctl setup $HOSTS_ARE </dev/null
+    gives '.error == "INVALID"' on_host 2 quorumctl --json setup $HOSTS_ARE </dev/null
 
     first_host_begins
     fails 1 "*the code is not the one that 10.77.0.1 shows*" on_host 2 quorumctl setup $HOSTS_ARE <<<AAAA-BBBB-CCCC-DDDD

@@ -146,14 +146,13 @@ static void print_table(const struct list *list)
 static void print_gaps(const Wire__Hosts *page)
 {
     for (size_t i = 0; i < page->n_unheard; i++) {
-        (void)fprintf(
-            stderr,
-            "quorumctl: hosts: member %" PRIu64
-            " is unreachable, so hosts that are still connected to it are shown as away\n",
-            page->unheard[i]);
+        message_print(LOG_LEVEL_WARN, NULL,
+                      "member %" PRIu64
+                      " is unreachable, so hosts that are still connected to it are shown as away",
+                      page->unheard[i]);
     }
     if (page->is_full) {
-        (void)fputs("quorumctl: hosts: the list is full, so new hosts are missing\n", stderr);
+        message_print(LOG_LEVEL_WARN, NULL, "the list is full, so new hosts are missing");
     }
 }
 

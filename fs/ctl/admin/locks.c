@@ -234,7 +234,7 @@ static enum err find_idle(struct walk *walk, size_t dir_len, const struct list *
 static enum err pass_over(const struct walk *walk, enum err err)
 {
     if (err == ERR_ACCESS || err == ERR_NAME_TOO_LONG) {
-        (void)fprintf(stderr, "quorumctl: locks: %s is left out: %s\n", ESCAPED(walk->path),
+        message_print(LOG_LEVEL_WARN, NULL, "%s is left out: %s", ESCAPED(walk->path),
                       err_text(err));
         return ERR_OK;
     }
@@ -299,8 +299,8 @@ static enum err show(struct walk *walk, const struct holders *self)
         err = read_children(walk);
     }
     if (err == ERR_ACCESS) {
-        (void)fprintf(stderr, "quorumctl: locks: the locks in %s are left out: %s\n",
-                      ESCAPED(ctl->path), err_text(err));
+        message_print(LOG_LEVEL_WARN, NULL, "the locks in %s are left out: %s", ESCAPED(ctl->path),
+                      err_text(err));
         has_entries = false;
     } else if (err != ERR_OK && err != ERR_NOT_DIR) {
         return err;

@@ -13,6 +13,7 @@
 #define WAIT_MS_MAX     86400000u
 #define OFFLINE_MS      2000u /* time allowed for connecting to a member that has just started */
 #define TRANSFER_MS     3000u /* the leader abandons a transfer of leadership within this time */
+#define WAIT_IS_OVER    "--wait timed out, but the change continues; "
 #define TRANSFERS_MAX   3u
 #define ID_MAX          65535u
 
@@ -261,17 +262,16 @@ static enum ctl_exit report_timeout(struct ctl *ctl, const struct wanted *wanted
                                      ? find(answer, wanted->message.id)
                                      : NULL;
 
-    (void)fprintf(stderr, "quorumctl: members %s: --wait timed out, but the change continues; ",
-                  wanted->change->name);
     if (member != NULL && !member->connected && wanted->message.address.len != 0) {
-        (void)fprintf(
-            stderr,
+        (void)message_fail(
+            wanted->change->name, ERR_TIMEOUT,
+            WAIT_IS_OVER
             "replica %" PRIu64 " does not answer at %s: check that quorumd runs there "
             "with the same key_file as the others, and that the port is open; if it listens on "
-            "a loopback address such as 127.0.1.1, set its peer_listen to 0.0.0.0\n",
+            "a loopback address such as 127.0.1.1, set its peer_listen to 0.0.0.0",
             member->id, ESCAPED(member->address));
     } else {
-        (void)fputs("see quorumctl members\n", stderr);
+        (void)message_fail(wanted->change->name, ERR_TIMEOUT, WAIT_IS_OVER "see quorumctl members");
     }
     return CTL_FAILED;
 }
@@ -299,15 +299,15 @@ static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
             return report_timeout(ctl, wanted);
         }
         if (tries == TRANSFERS_MAX) {
-            (void)fputs("quorumctl: members transfer: the member did not become the leader, or is "
-                        "no longer the leader; see quorumctl status\n",
-                        stderr);
+            (void)message_fail(wanted->change->name, ERR_NOT_LEADER,
+                               "the member did not become the leader, or is no longer the leader; "
+                               "see quorumctl status");
             return CTL_FAILED;
         }
     }
     if (removes_connected_replica(wanted)) {
-        (void)fprintf(stderr, "quorumctl: members %s: replica %llu no longer serves clients\n",
-                      wanted->change->name, (unsigned long long)wanted->replica);
+        message_print(LOG_LEVEL_INFO, wanted->change->name, "replica %llu no longer serves clients",
+                      (unsigned long long)wanted->replica);
         return CTL_OK;
     }
     return show(ctl);

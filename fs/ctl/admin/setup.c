@@ -9,7 +9,6 @@
 #include <ifaddrs.h>
 #include <netdb.h>
 #include <netinet/in.h>
-#include <stdarg.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/random.h>
@@ -34,18 +33,6 @@
 #define PEER_PORT       2888u
 #define SERVER_PRIORITY 10u /* of the other members if there is a small one */
 #define OPTION_SMALL    1
-
-bool setup_complain(const char *format, ...)
-{
-    va_list arguments;
-
-    va_start(arguments, format);
-    (void)fprintf(stderr, "quorumctl: setup: ");
-    (void)vfprintf(stderr, format, arguments);
-    (void)fputc('\n', stderr);
-    va_end(arguments);
-    return false;
-}
 
 /* ---- which host this is ---- */
 
@@ -139,20 +126,22 @@ static bool find_own(struct setup *setup)
         const struct setup_host *host = &setup->hosts[i];
         enum location location = locate(host->host);
         if (location == HOST_UNKNOWN) {
-            return setup_complain(
+            return message_fail(
+                NULL, ERR_CONFIG,
                 "cannot resolve the name %s: add it to /etc/hosts, or give an address", host->host);
         }
         if (location == HOST_ELSEWHERE) {
             continue;
         }
         if (setup->own != setup->count) {
-            return setup_complain("%s and %s are both this host", setup->hosts[setup->own].argument,
-                                  host->argument);
+            return message_fail(NULL, ERR_CONFIG, "%s and %s are both this host",
+                                setup->hosts[setup->own].argument, host->argument);
         }
         setup->own = i;
     }
     return setup->own != setup->count ||
-           setup_complain(
+           message_fail(
+               NULL, ERR_CONFIG,
                "this host is not in the list: name it by one of its own addresses. Behind NAT, use "
                "names, and give this host's name a local address in its /etc/hosts");
 }
@@ -165,13 +154,13 @@ static bool write_file(const char *path, mode_t mode, const char *text)
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
 
     if (fd < 0) {
-        return setup_complain("%s: %s%s", path, strerror(errno),
-                              errno == EACCES ? ": run it as root" : "");
+        return message_fail(NULL, err_from_errno(errno), "%s: %s%s", path, strerror(errno),
+                            errno == EACCES ? ": run it as root" : "");
     }
     if (disk_write_and_close(fd, text, strlen(text)) != 0) {
         int error = errno;
         (void)unlink(path);
-        return setup_complain("%s: %s", path, strerror(error));
+        return message_fail(NULL, err_from_errno(error), "%s: %s", path, strerror(error));
     }
     (void)printf("Wrote %s.\n", path);
     return true;
@@ -190,7 +179,8 @@ static bool make_key(struct setup *setup)
     uint8_t bytes[KEY_SECRET_BYTES];
 
     if (getrandom(bytes, sizeof bytes, 0) != (ssize_t)sizeof bytes) {
-        return setup_complain("cannot get random bytes: %s", strerror(errno));
+        return message_fail(NULL, err_from_errno(errno), "cannot get random bytes: %s",
+                            strerror(errno));
     }
     for (size_t i = 0; i < sizeof bytes; i++) {
         (void)snprintf(&setup->key[2 * i], 3, "%02x", bytes[i]);
@@ -207,14 +197,15 @@ static bool read_key(struct setup *setup)
     FILE *file = fopen(KEY_FILE, "re");
 
     if (file == NULL) {
-        return setup_complain("%s: %s", KEY_FILE, strerror(errno));
+        return message_fail(NULL, err_from_errno(errno), "%s: %s", KEY_FILE, strerror(errno));
     }
     size_t len = fread(setup->key, 1, sizeof setup->key - 1, file);
     (void)fclose(file);
     setup->key[len] = '\0';
     char *end = strchr(setup->key, '\n');
     if (end == NULL || end == setup->key || end + 1 != setup->key + len) {
-        return setup_complain(
+        return message_fail(
+            NULL, ERR_CONFIG,
             "%s is not a single line of up to %u characters: copy it to the other hosts by hand",
             KEY_FILE, SETUP_KEY_BYTES - 2);
     }
@@ -266,8 +257,11 @@ static bool check_configuration(const struct setup *setup)
     buffer_done(&members);
     buffer_done(&error);
     ini_done(&text);
-    return is_same || setup_complain(CONFIGURATION " exists and names another id or other members. "
-                                                   "It is not replaced. " START_OVER);
+    return is_same ||
+           message_fail(
+               NULL, ERR_EXISTS,
+               CONFIGURATION
+               " exists and names another id or other members. It is not replaced. " START_OVER);
 }
 
 /* Returns the name for all addresses of both families. It is "*" only where nothing else will do, because a replica of
@@ -327,7 +321,7 @@ static bool write_configuration(const struct setup *setup)
         err = buffer_printf(&text, "\n[members]\n%s", (const char *)setup->members.data);
     }
     bool is_written = err == ERR_OK ? write_file(CONFIGURATION, 0644, (const char *)text.data)
-                                    : setup_complain("out of memory");
+                                    : message_fail(NULL, err, "out of memory");
     buffer_done(&text);
     return is_written;
 }
@@ -340,11 +334,13 @@ static bool check_replica(const char *quorumd)
     int status = program_run(check);
 
     if (status < 0) {
-        return setup_complain("quorumd cannot be run: %s. It is in the package quorumfs-server",
-                              strerror(errno));
+        return message_fail(NULL, err_from_errno(errno),
+                            "quorumd cannot be run: %s. It is in the package quorumfs-server",
+                            strerror(errno));
     }
     return status == 0 ||
-           setup_complain(
+           message_fail(
+               NULL, ERR_CONFIG,
                "quorumd would not start: fix the error above, then run this command again");
 }
 
@@ -358,7 +354,7 @@ static bool start_replica(const char *quorumd)
         return true;
     }
     if (program_run(start) != 0) {
-        return setup_complain("systemctl could not start quorumd");
+        return message_fail(NULL, ERR_NOT_READY, "systemctl could not start quorumd");
     }
     (void)printf("Started quorumd. It serves clients once all hosts are set up.\n");
     return true;
@@ -461,13 +457,14 @@ static bool set_up(struct setup *setup)
         return false;
     }
     if (!is_configured && access(DATA "/identity", F_OK) == 0) {
-        return setup_complain(DATA " has the data of an earlier setup. To keep that ensemble, put "
-                                   "its configuration back. " START_OVER);
+        return message_fail(NULL, ERR_EXISTS,
+                            DATA " has the data of an earlier setup. To keep that ensemble, put "
+                                 "its configuration back. " START_OVER);
     }
     print_ports(setup);
     if (mkdir(DIR, 0755) != 0 && errno != EEXIST) {
-        return setup_complain(DIR ": %s%s", strerror(errno),
-                              errno == EACCES ? ": run it as root" : "");
+        return message_fail(NULL, err_from_errno(errno), DIR ": %s%s", strerror(errno),
+                            errno == EACCES ? ": run it as root" : "");
     }
     bool is_first = setup->own == 0;
     if (is_first && !(has_key ? read_key(setup) : make_key(setup))) {
@@ -487,6 +484,7 @@ static enum ctl_exit run(struct ctl *ctl)
     struct setup setup = {.ctl = ctl};
     enum ctl_exit code = take_hosts(&setup, ctl->argc, ctl->argv);
 
+    message_divert_text();
     if (code == CTL_OK && ctl->given[OPTION_SMALL]) {
         code = take_small(&setup, ctl->value[OPTION_SMALL]);
     }

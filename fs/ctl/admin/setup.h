@@ -27,9 +27,6 @@ struct setup {
     char key[SETUP_KEY_BYTES];
 };
 
-/* Prints "quorumctl: setup: ..." on stderr. Returns false. */
-bool setup_complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
-
 /* Writes setup->key to the key file. On failure, prints an error and returns false. */
 bool setup_write_key(struct setup *setup);
 

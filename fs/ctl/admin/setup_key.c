@@ -45,7 +45,8 @@ static bool make_code(struct code *code)
     uint8_t bytes[CODE_BYTES];
 
     if (getrandom(bytes, sizeof bytes, 0) != (ssize_t)sizeof bytes) {
-        return setup_complain("cannot get random bytes: %s", strerror(errno));
+        return message_fail(NULL, err_from_errno(errno), "cannot get random bytes: %s",
+                            strerror(errno));
     }
     for (size_t i = 0; i < CODE_BYTES; i++) {
         code->text[i] = CODE_LETTERS[bytes[i] % (sizeof CODE_LETTERS - 1)];
@@ -84,12 +85,14 @@ static bool ask_code(const char *host, struct code *code)
         (void)fflush(stdout);
     }
     if (fgets(line, sizeof line, stdin) == NULL) {
-        return setup_complain(
-            "a code is needed on standard input: `quorumctl setup` shows it on %s", host);
+        return message_fail(NULL, ERR_INVALID,
+                            "a code is needed on standard input: `quorumctl setup` shows it on %s",
+                            host);
     }
     return parse_code(line, code) ||
-           setup_complain("invalid code: enter the %u letters and digits that %s shows", CODE_BYTES,
-                          host);
+           message_fail(NULL, ERR_INVALID,
+                        "invalid code: enter the %u letters and digits that %s shows", CODE_BYTES,
+                        host);
 }
 
 static struct tls_psk key_of_code(const struct code *code, size_t id)
@@ -265,7 +268,7 @@ static bool members_line(const struct setup *setup, struct buffer *out)
     if (err == ERR_OK && setup->small != NULL) {
         err = buffer_printf(out, " --small %s", setup->small->argument);
     }
-    return err == ERR_OK || setup_complain("out of memory");
+    return err == ERR_OK || message_fail(NULL, err, "out of memory");
 }
 
 static void send_key(struct key_server *key_server, struct exchange *exchange, const char *members)
@@ -411,7 +414,8 @@ bool setup_give_key(struct setup *setup)
         return true;
     }
     if (listener < 0) {
-        return setup_complain("port %u: %s", (unsigned)port, strerror(errno));
+        return message_fail(NULL, err_from_errno(errno), "port %u: %s", (unsigned)port,
+                            strerror(errno));
     }
     look_for_replicas(setup);
     bool is_ok = make_code(&key_server.code) && members_line(setup, &members);
@@ -423,8 +427,8 @@ bool setup_give_key(struct setup *setup)
         if (poll(&poll_fd, 1, (int)POLL_MS) > 0) {
             serve(&key_server, listener, (const char *)members.data);
         } else if (clock_monotonic_ms() > until_ms) {
-            is_ok =
-                setup_complain("not all hosts connected within an hour: run this command again");
+            is_ok = message_fail(NULL, ERR_TIMEOUT,
+                                 "not all hosts connected within an hour: run this command again");
         } else {
             look_for_replicas(setup);
         }
@@ -438,10 +442,10 @@ bool setup_give_key(struct setup *setup)
 
 static bool complain_of_first(const struct setup_host *first, const char *reason)
 {
-    return setup_complain(
-        "%s, port %u: %s. `quorumctl setup` must be running on that host, and the port "
-        "must be open between the hosts",
-        first->host, (unsigned)first->port, reason);
+    return message_fail(NULL, ERR_CLOSED,
+                        "%s, port %u: %s. `quorumctl setup` must be running on that host, and the "
+                        "port must be open between the hosts",
+                        first->host, (unsigned)first->port, reason);
 }
 
 static bool fetch_key(struct setup *setup, struct exchange *exchange)
@@ -451,7 +455,8 @@ static bool fetch_key(struct setup *setup, struct exchange *exchange)
 
     if (!feed_tls(exchange, NULL, 0) || !handshake(exchange)) {
         return exchange->state == TLS_FAILED
-                   ? setup_complain("the code is not the one that %s shows now", first->argument)
+                   ? message_fail(NULL, ERR_ACCESS, "the code is not the one that %s shows now",
+                                  first->argument)
                    : complain_of_first(first, "the connection was closed");
     }
     bool is_asked =
@@ -462,7 +467,8 @@ static bool fetch_key(struct setup *setup, struct exchange *exchange)
         return complain_of_first(first, "no answer");
     }
     if (strncmp(answer, "key ", 4) != 0 || strlen(answer + 4) >= sizeof setup->key) {
-        return setup_complain(
+        return message_fail(
+            NULL, ERR_CONFIG,
             "%s was given a different list of hosts:%s. The command must be the same everywhere",
             first->argument, answer + strcspn(answer, " "));
     }

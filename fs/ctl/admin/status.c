@@ -212,7 +212,8 @@ static enum ctl_exit fail_with_health(const struct ctl *ctl, enum err err,
                          ctl->json ? add_health(json_object(), health) : NULL);
 }
 
-static enum ctl_exit show(struct ctl *ctl)
+/* With --json, sets *out_json instead of printing the status. */
+static enum ctl_exit show(struct ctl *ctl, json_t **out_json)
 {
     Wire__Answer *answer = NULL;
     enum err err = ctl_fetch(ctl, REQUEST_STATUS(), &answer);
@@ -226,7 +227,7 @@ static enum ctl_exit show(struct ctl *ctl)
         return ctl_fail(ctl, NULL, ERR_MALFORMED);
     }
     if (ctl->json) {
-        ctl_json_print(add_health(status_json(status), status->health));
+        *out_json = add_health(status_json(status), status->health);
     } else {
         print_text(status);
     }
@@ -242,8 +243,15 @@ static enum ctl_exit run(struct ctl *ctl)
     if (!ctl_connect_as(ctl, &options)) {
         return CTL_FAILED;
     }
-    enum ctl_exit code = show(ctl);
-    return keyless_report_mount(ctl) ? code : CTL_FAILED;
+    json_t *json = NULL;
+    enum ctl_exit code = show(ctl, &json);
+    if (!keyless_report_mount(ctl)) {
+        code = CTL_FAILED;
+    }
+    if (json != NULL) {
+        ctl_json_print(code == CTL_OK ? json : message_move_failure(json));
+    }
+    return code;
 }
 
 const struct command command_status = {

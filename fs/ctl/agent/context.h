@@ -44,6 +44,10 @@ void context_sleep(const struct context *context, uint64_t until_ms);
 void context_log(const struct context *context, enum log_level level, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
+/* The same, for a failure that can end the command. Its first line is the `text` of --json. */
+void context_log_failure(const struct context *context, enum err err, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
 /* Records the reason of a failure, and returns `result`. */
 enum agent_result context_fail(struct context *context, enum agent_result result,
                                const char *format, ...) __attribute__((format(printf, 3, 4)));

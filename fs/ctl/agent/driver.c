@@ -127,12 +127,12 @@ static void note_refusal(struct driver *driver)
     buffer_done(&partly);
     buffer_done(&text);
     if (context->step != NULL) {
-        context_log(context, LOG_LEVEL_ERROR,
-                    "cannot apply zxid %" PRIu64 ": %s exited with status %d; %s", zxid,
-                    context->step, context->status, consequence_of_refusal(driver, zxid).text);
+        context_log_failure(
+            context, ERR_CONFIG, "cannot apply zxid %" PRIu64 ": %s exited with status %d; %s",
+            zxid, context->step, context->status, consequence_of_refusal(driver, zxid).text);
     } else if (driver->agent.event.result != AGENT_MISSING) {
-        context_log(context, LOG_LEVEL_ERROR, "zxid %" PRIu64 " has failed: %s", zxid,
-                    context_reason(context));
+        context_log_failure(context, ERR_CONFIG, "zxid %" PRIu64 " has failed: %s", zxid,
+                            context_reason(context));
     }
 }
 
@@ -422,6 +422,7 @@ static enum agent_result carry_out(struct driver *driver, struct agent_action ac
         wait_for_news(driver, action.at_ms);
         break;
     case AGENT_DO_FETCH:
+        message_drop_failure(); /* The last round decides the result of --once. */
         return fetch(driver, &out->version);
     case AGENT_DO_PREPARE:
         return prepare(driver, &out->view);
@@ -491,6 +492,9 @@ static enum ctl_exit run(struct driver *driver)
         take_notes(driver, action.notes);
         event = (struct agent_event){0};
         event.result = carry_out(driver, action, &event);
+        if (!driver->agent.config.is_once) {
+            message_flush();
+        }
     }
     return (enum ctl_exit)driver->agent.exit_status;
 }

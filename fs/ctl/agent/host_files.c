@@ -183,7 +183,7 @@ static bool open_secrets(struct host_files *files)
     context->secrets = omap_new();
     files->install.secrets = omap_new();
     if (context->secrets == NULL || files->install.secrets == NULL) {
-        context_log(context, LOG_LEVEL_ERROR, "%s", strerror(ENOMEM));
+        context_log_failure(context, ERR_MEMORY, "%s", strerror(ENOMEM));
         return false;
     }
     context->shell.secrets = context->secrets;
@@ -203,16 +203,16 @@ bool host_files_open(struct host_files *files, struct context *context)
         .install = {.workdir = workdir, .place = options->install, .rules = &options->rules},
         .kept = {.ctl = context->ctl, .workdir = workdir, .name = options->path}};
     if (!workdir_open(workdir, options->state)) {
-        context_log(context, LOG_LEVEL_ERROR,
-                    "cannot use the directory %s: %s; give this agent a private 'state'",
-                    options->state != NULL ? options->state : "TMPDIR",
-                    errno == EWOULDBLOCK ? "another agent uses it" : strerror(errno));
+        context_log_failure(context, errno == EWOULDBLOCK ? ERR_BUSY : err_from_errno(errno),
+                            "cannot use the directory %s: %s; give this agent a private 'state'",
+                            options->state != NULL ? options->state : "TMPDIR",
+                            errno == EWOULDBLOCK ? "another agent uses it" : strerror(errno));
         return false;
     }
     if (options->install != NULL && !install_open(install, options->path)) {
-        context_log(context, LOG_LEVEL_ERROR,
-                    "cannot read %s: %s; remove it to start from the files as they are",
-                    install->failed, strerror(install->error));
+        context_log_failure(context, err_from_errno(install->error),
+                            "cannot read %s: %s; remove it to start from the files as they are",
+                            install->failed, strerror(install->error));
         return false;
     }
     if (options->state != NULL && options->rules.values_file == NULL) {

@@ -126,7 +126,7 @@ static bool take_copy(struct kept *kept, struct state *out)
     struct checkout *copy = &out->copy;
     char from[PATH_MAX];
 
-    if (!workdir_path(kept->workdir, COPY, from) || checkout_make_dir(kept->ctl, copy) != ERR_OK) {
+    if (!workdir_path(kept->workdir, COPY, from) || checkout_make_dir(copy) != ERR_OK) {
         out->local_errno = copy->local_errno != 0 ? copy->local_errno : errno;
         return false;
     }

@@ -42,9 +42,8 @@ static void send_later(struct reporter *reporter, uint64_t wait_ms)
 static void note_failure(struct reporter *reporter, enum err err)
 {
     if (reporter->retry_ms == 0) {
-        logging_print(LOG_LEVEL_WARN,
-                      "quorumctl: watch %s: cannot report: %s (%s); the agent continues\n",
-                      ESCAPED(reporter->path), err_text(err), err_name(err));
+        message_print(LOG_LEVEL_WARN, (const char *)reporter->path.data,
+                      "cannot report: %s (%s); the agent continues", err_text(err), err_name(err));
     }
     reporter->retry_ms = reporter->retry_ms == 0 ? RETRY_FIRST_MS : 2 * reporter->retry_ms;
     reporter->retry_ms = reporter->retry_ms < REFRESH_MS ? reporter->retry_ms : REFRESH_MS;

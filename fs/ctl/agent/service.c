@@ -560,11 +560,9 @@ void service_warn_of_unchecked_reload(struct ctl *ctl, const struct watch_option
     }
     service_init(&service, &context, /* waits_long */ NULL, /* arg */ NULL);
     if (look(&service)->can_reload) {
-        logging_print(
-            LOG_LEVEL_WARN,
-            "quorumctl: watch: warning: %s is reloaded without a check, so it may ignore "
-            "a broken change and fail at its next start; set 'check', or 'restart = true'\n",
-            ctl_quote(options->service));
+        message_warn("%s is reloaded without a check, so it may ignore a broken change and fail at "
+                     "its next start; set 'check', or 'restart = true'",
+                     ctl_quote(options->service));
     }
     service_done(&service);
 }

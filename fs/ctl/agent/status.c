@@ -81,8 +81,8 @@ static Wire__FailedStep failed_step_of(enum agent_state state)
 static void log_health(const struct context *context, const struct report *now)
 {
     if (now->health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
-        context_log(context, LOG_LEVEL_ERROR, "the service is unhealthy: %.*s",
-                    (int)now->output_len, (const char *)now->output);
+        context_log_failure(context, ERR_NOT_READY, "the service is unhealthy: %.*s",
+                            (int)now->output_len, (const char *)now->output);
     } else {
         context_log(context, LOG_LEVEL_INFO, "the service is %s",
                     now->health == WIRE__SERVICE_HEALTH__SERVICE_HEALTHY ? "healthy again"

@@ -29,14 +29,16 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
     va_start(arguments, format);
     int len = vasprintf(&text, format, arguments);
     va_end(arguments);
-    logging_print(LOG_LEVEL_ERROR, "quorumctl: %s%s", name, ctl->command != NULL ? ": " : "");
-    if (ctl->options_file != NULL && *ctl->options_line != 0) {
-        (void)fprintf(stderr, "%s:%d: ", ctl_quote(ctl->options_file), *ctl->options_line);
-    } else if (ctl->options_file != NULL) {
-        (void)fprintf(stderr, "%s: ", ctl_quote(ctl->options_file));
+    const char *problem = len >= 0 ? ctl_quote(text) : err_text(ERR_MEMORY);
+    if (ctl->options_file == NULL) {
+        (void)message_fail(NULL, ERR_INVALID, "%s", problem);
+    } else if (*ctl->options_line == 0) {
+        (void)message_fail(NULL, ERR_INVALID, "%s: %s", ctl_quote(ctl->options_file), problem);
+    } else {
+        (void)message_fail(NULL, ERR_INVALID, "%s:%d: %s", ctl_quote(ctl->options_file),
+                           *ctl->options_line, problem);
     }
-    (void)fprintf(stderr, "%s\nTry 'quorumctl%s%s --help'\n",
-                  len >= 0 ? ctl_quote(text) : err_text(ERR_MEMORY), blank, name);
+    (void)fprintf(stderr, "Try 'quorumctl%s%s --help'\n", blank, name);
     free(len >= 0 ? text : NULL);
     return CTL_USAGE;
 }
@@ -44,19 +46,8 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
 enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err err, const char *text,
                             json_t *object)
 {
-    ProtobufCBinaryData name = wire_bytes(path, path != NULL ? strlen(path) : 0);
-
-    if (ctl->json_result != NULL) {
-        (void)json_object_update_missing_new(
-            ctl->json_result, OBJECT(FIELD("error", err_name(err)), FIELD("text", text)));
-        json_decref(object);
-    } else if (ctl->json) {
-        ctl_json_print(OBJECT_ADD(object != NULL ? object : json_object(),
-                                  FIELD("error", err_name(err)), FIELD("text", text),
-                                  FIELD_IF(path != NULL, "path", name)));
-    }
-    logging_print(LOG_LEVEL_ERROR, "quorumctl: %s%s%s: %s (%s)\n", ctl->command->name,
-                  path != NULL ? " " : "", ESCAPED(name), text, err_name(err));
+    message_keep_failure(path, err, text, object);
+    message_print(LOG_LEVEL_ERROR, path, "%s (%s)", text, err_name(err));
     return ctl_failed(ctl);
 }
 
@@ -109,27 +100,6 @@ enum ctl_exit ctl_fail_because(const struct ctl *ctl, const char *path, enum err
     enum ctl_exit code = ctl_fail_with(ctl, path, err, text, NULL);
     free(text);
     return code;
-}
-
-void ctl_report(const struct ctl *ctl, enum log_level level, const char *path, enum err err,
-                const char *format, ...)
-{
-    char *formatted = NULL;
-    va_list arguments;
-
-    va_start(arguments, format);
-    int len = vasprintf(&formatted, format, arguments);
-    va_end(arguments);
-    const char *text = len >= 0 ? formatted : err_text(err);
-    if (ctl->json && ctl->command->reports_in_json) {
-        (void)ctl_fail_with(ctl, path, err, text,
-                            level == LOG_LEVEL_WARN ? OBJECT(FLAG("warning", true)) : NULL);
-        (void)fflush(stdout); /* A fork would print the object twice, and an _exit never. */
-    } else {
-        logging_print(level, "quorumctl: %s%s%s: %s\n", ctl->command->name, path != NULL ? " " : "",
-                      path != NULL ? ctl_quote(path) : "", text);
-    }
-    free(len >= 0 ? formatted : NULL);
 }
 
 enum ctl_exit ctl_failed(const struct ctl *ctl)

@@ -16,6 +16,7 @@
 #include "fs/client/upload_window.h"
 #include "fs/ctl/core/failover.h"
 #include "fs/ctl/core/host_conf.h"
+#include "fs/ctl/core/message.h"
 #include "fs/ctl/core/mount_path.h"
 #include "fs/ctl/core/print.h"
 
@@ -69,9 +70,6 @@ struct ctl {
     const char *host;     /* the name that clients give to the ensemble; NULL: the host name */
     struct host_conf host_conf;
     bool json;
-    /* If not NULL, the command prints this object at its end. The first failure is added to it instead of being printed
-     * as an object of its own. */
-    json_t *json_result;
     uint32_t timeout_ms;
     bool timeout_given;
     /* While options are read from a file: its name and the current line, for ctl_usage. Otherwise the name is NULL. */
@@ -127,6 +125,12 @@ struct ctl {
 /* The address of the node that the command works on. */
 #define AT_TARGET(ctl) AT_PATH((ctl)->path.data, (ctl)->path.len)
 
+/* The path of that node as a C string, or NULL before it is known. */
+static inline const char *ctl_target(const struct ctl *ctl)
+{
+    return (const char *)ctl->path.data;
+}
+
 /* A quorumctl command. Each command defines this struct at the end of its source file. */
 struct command {
     const char *name;
@@ -140,20 +144,22 @@ struct command {
     int arguments_max;
     bool follows_link;    /* a symbolic link at the end of the path stands for its target */
     bool is_lasting;      /* it runs for long, so it must outlive the replica of its host */
-    bool reports_in_json; /* see ctl_report */
+    bool warns_in_json;   /* see message_warn_about */
     enum ctl_exit failed; /* exit code on failure; 0 means CTL_FAILED */
     enum ctl_exit (*run)(struct ctl *ctl);
+    /* True if stdout gets data that the object of a failure would damage. May be NULL. The arguments may be unparsed or wrong. */
+    bool (*writes_data)(const struct ctl *ctl);
 };
 
 /* ---- ctl.c ---- */
 
-/* Prints one line on stderr, followed by "Try ... --help". Escapes the line, so pass arguments as they are.
+/* Fails with ERR_INVALID and one line, followed by "Try ... --help". Escapes the line, so pass arguments as they are.
  * Returns CTL_USAGE. */
 enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Prints an error such as "quorumctl: create /a: the node exists (EXISTS)" on stderr. With --json, also prints an
- * object on stdout. `path` may be NULL. Returns ctl_failed(ctl). */
+/* Fails as message_fail does, with the text and the name of the error: "create /a: the node exists (EXISTS)".
+ * `path` may be NULL. Returns ctl_failed(ctl). */
 enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err);
 
 /* Like ctl_fail, but with the message `text`. With --json the error is added to `object`, or to a new object if
@@ -164,11 +170,6 @@ enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err er
 /* Like ctl_fail, but with a more specific message than the error's standard text. */
 enum ctl_exit ctl_fail_because(const struct ctl *ctl, const char *path, enum err err,
                                const char *format, ...) __attribute__((format(printf, 4, 5)));
-
-/* Prints a failure or warning in code that several commands share. `path` may be NULL. Their stdout may be a program's, so --json
- * adds an object as for ctl_fail only if the command has `reports_in_json`. The object of LOG_LEVEL_WARN has "warning": true. */
-void ctl_report(const struct ctl *ctl, enum log_level level, const char *path, enum err err,
-                const char *format, ...) __attribute__((format(printf, 5, 6)));
 
 /* The command's exit code for a failure. */
 enum ctl_exit ctl_failed(const struct ctl *ctl);

@@ -189,8 +189,7 @@ static void report_stopped_mount(void)
     glob_t files = {0};
 
     if (glob(MOUNT_FILES "/*", 0, NULL, &files) == 0) {
-        (void)fputs("quorumctl: status: warning: no mount with this host's key is running\n",
-                    stderr);
+        message_warn("no mount with this host's key is running");
     }
     globfree(&files);
 }
@@ -296,10 +295,11 @@ bool keyless_report_mount(const struct ctl *ctl)
     }
     const char *mountpoint = ctl->is_keyless ? mountpoint_of(ctl) : found.mountpoint;
     const struct trouble *trouble = find_trouble(ctl, mountpoint);
-    if (trouble != NULL) {
-        (void)fprintf(stderr, "quorumctl: status: the mount %s does not work: %s\n",
-                      ctl_quote(mountpoint), trouble->text);
+    if (trouble == NULL) {
+        return true;
     }
+    (void)message_fail(NULL, trouble->err, "the mount %s does not work: %s", ctl_quote(mountpoint),
+                       trouble->text);
     /* Beside a replica, monitoring relies on an exit status that is about the ensemble. */
-    return trouble == NULL || !ctl->is_keyless;
+    return !ctl->is_keyless;
 }

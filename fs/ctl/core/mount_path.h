@@ -34,8 +34,9 @@ enum err ctl_path_of_target(const struct ctl *ctl, struct buffer *target);
 
 /* Lets a command that needs only locks and ephemeral nodes go through the mount that the user named. The command does
  * so if it cannot read the mount's key, or if the mount has none and its servers do not answer. Call after ctl_path and
- * before ctl_connect. If there is no way to the ensemble, prints an error and returns false. */
-bool ctl_allow_relay(struct ctl *ctl);
+ * before ctl_connect. If there is no way to the ensemble, prints an error that ends with "use --key, or " and
+ * `alternative`, and returns false. */
+bool ctl_allow_relay(struct ctl *ctl, const char *alternative);
 
 /* Makes root use the socket of a replica on this host instead of the mount's key, if that replica belongs to the mount's
  * ensemble. Call after ctl_path and before ctl_connect, in a command that needs an administrator. */

@@ -217,6 +217,6 @@ void ctl_progress_end(void)
 {
     if (progress_ms != 0) {
         (void)fputs(CLEAR_LINE, stderr);
+        progress_ms = 0;
     }
-    progress_ms = 0;
 }

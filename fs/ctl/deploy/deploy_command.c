@@ -173,9 +173,7 @@ static enum ctl_exit run(struct ctl *ctl)
 
     if (take_options(ctl, &options)) {
         deploy.json = ctl->json ? json_object() : NULL;
-        ctl->json_result = deploy.json;
         code = deploy_print_end(&deploy, deploy_run(&deploy));
-        ctl->json_result = NULL;
     }
     deploy_done(&deploy);
     buffer_done(&options.policy.canaries);

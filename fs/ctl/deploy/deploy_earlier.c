@@ -109,10 +109,10 @@ static void warn(const struct deploy *deploy, const struct entry *entry, const c
 {
     const Wire__LoggedChange *logged = entry->changes[0].logged;
 
-    (void)fprintf(stderr, "quorumctl: deploy %s: warning: %s zxid %" PRIu64 " by %s, %s\n",
-                  ESCAPED(deploy->ctl->path),
-                  deploy->options->is_dry_run ? "it would also roll back" : "also rolling back",
-                  logged->zxid, ESCAPED(logged->writer), why);
+    message_warn_about(ctl_target(deploy->ctl), ERR_OK, "%s zxid %" PRIu64 " by %s, %s",
+                       deploy->options->is_dry_run ? "it would also roll back"
+                                                   : "also rolling back",
+                       logged->zxid, ESCAPED(logged->writer), why);
 }
 
 static bool is_excluded(const struct deploy *deploy, const struct entry *entry)

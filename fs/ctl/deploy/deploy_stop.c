@@ -64,10 +64,9 @@ void deploy_print_stop(const struct deploy *deploy)
                      pending == 1 ? "host may" : "hosts may", machine->fleet.change.zxid);
     }
     (void)fflush(stdout);
-    (void)fprintf(stderr,
-                  "quorumctl: deploy %s: stopped; healthy hosts keep what they run, and its pin "
-                  "holds back all later changes. To go on:\n",
-                  ESCAPED(deploy->ctl->path));
+    message_print(LOG_LEVEL_WARN, ctl_target(deploy->ctl),
+                  "stopped; healthy hosts keep what they run, and its pin holds back all later "
+                  "changes. To go on:");
     print_own_command(deploy);
     if (machine->policy->aborts) {
         (void)fputs("If the pinned version no longer works, deploy one that does:\n    quorumctl "

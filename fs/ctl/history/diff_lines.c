@@ -15,12 +15,6 @@
 
 #define EXIT_DIFFERS 1 /* of diff(1) */
 
-static bool fail(const char *what, const char *why)
-{
-    (void)fprintf(stderr, "quorumctl: diff: %s: %s\n", what, why);
-    return false;
-}
-
 /* Copies the data to a file in memory. Returns a descriptor for diff(1) to inherit, or -1 with errno set. */
 static int private_copy(const struct buffer *data)
 {
@@ -38,7 +32,7 @@ static bool make_label(const struct diff_version *version, struct buffer *out)
     const char *path = version->path != NULL ? ctl_quote(version->path) : "/dev/null";
     enum err err = buffer_printf(out, "--label=%s\t%s", path, version->when);
 
-    return err == ERR_OK || fail(path, err_text(err));
+    return err == ERR_OK || message_fail(NULL, err, "%s: %s", path, err_text(err));
 }
 
 static bool spawn_diff(const struct buffer labels[2], const int files[2])
@@ -57,12 +51,14 @@ static bool spawn_diff(const struct buffer labels[2], const int files[2])
     (void)fflush(stdout);
     int cause = posix_spawnp(&pid, program, NULL, NULL, arguments, environ);
     if (cause != 0) {
-        return fail("cannot run diff; is the package diffutils installed?", strerror(cause));
+        return message_fail(NULL, err_from_errno(cause),
+                            "cannot run diff; is the package diffutils installed?: %s",
+                            strerror(cause));
     }
     while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
     }
     if (WIFSIGNALED(status) && WTERMSIG(status) != SIGPIPE) {
-        return fail("diff was killed", strsignal(WTERMSIG(status)));
+        return message_fail(NULL, ERR_CANCELED, "diff was killed: %s", strsignal(WTERMSIG(status)));
     }
     /* Print no message if diff(1) has failed. Either it has printed its own, or its output pipe was closed. */
     return WIFEXITED(status) && WEXITSTATUS(status) <= EXIT_DIFFERS;
@@ -77,7 +73,8 @@ bool diff_lines_print(const struct diff_version versions[2])
     for (size_t i = 0; is_done && i < 2; i++) {
         files[i] = private_copy(versions[i].data);
         is_done = files[i] >= 0 ? make_label(&versions[i], &labels[i])
-                                : fail("cannot copy the file", strerror(errno));
+                                : message_fail(NULL, err_from_errno(errno),
+                                               "cannot copy the file: %s", strerror(errno));
     }
     is_done = is_done && spawn_diff(labels, files);
     for (size_t i = 0; i < 2; i++) {

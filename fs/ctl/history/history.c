@@ -301,10 +301,8 @@ static enum ctl_exit run(struct ctl *ctl)
         return refused(ctl, ctl->argv[0], err);
     }
     if (pinned != 0 && rollout_count_pinned(ctl) < pinned) {
-        (void)fprintf(stderr,
-                      "quorumctl: history %s: warning: its pins have ended, so all hosts take the "
-                      "next change\n",
-                      ESCAPED(ctl->path));
+        message_warn_about(ctl_target(ctl), ERR_OK,
+                           "its pins have ended, so all hosts take the next change");
     }
     print_result(ctl, before->history);
     return CTL_OK;

@@ -53,16 +53,15 @@ static enum err run_step(struct job *job, enum err (*step)(struct job *job))
     return job->err;
 }
 
-static enum err local_error(const struct ctl *ctl, const struct buffer *path,
-                            struct checkout *checkout)
+static enum err local_error(const struct buffer *path, struct checkout *checkout)
 {
     struct buffer name = {0}; /* ctl_escape is only for the loop's thread. */
 
     checkout->local_errno = errno;
     if (text_escape(&name, path->data, path->len, /* blanks too */ false) == ERR_OK &&
         buffer_append_u8(&name, '\0') == ERR_OK) {
-        (void)fprintf(stderr, "quorumctl: %s: %s: %s\n", ctl->command->name,
-                      (const char *)name.data, strerror(checkout->local_errno));
+        message_print(LOG_LEVEL_ERROR, NULL, "%s: %s", (const char *)name.data,
+                      strerror(checkout->local_errno));
     }
     buffer_done(&name);
     return ERR_IO;
@@ -109,8 +108,8 @@ static bool is_copied(const struct checkout *checkout, const struct subtree_node
 
 /* Creates the directory, symbolic link or file at the path `local`. If a directory has data of its own, also writes
  * that data to the file SUBTREE_DATA_NAME and appends this name to `local`. */
-static enum err write_node(const struct ctl *ctl, const struct subtree_node *node,
-                           struct buffer *data, struct buffer *local, struct checkout *checkout)
+static enum err write_node(const struct subtree_node *node, struct buffer *data,
+                           struct buffer *local, struct checkout *checkout)
 {
     bool is_done = false;
 
@@ -131,7 +130,7 @@ static enum err write_node(const struct ctl *ctl, const struct subtree_node *nod
         is_done = write_file((const char *)local->data, data) &&
                   set_metadata((const char *)local->data, node, /* is_data */ true, checkout);
     }
-    return is_done ? ERR_OK : local_error(ctl, local, checkout);
+    return is_done ? ERR_OK : local_error(local, checkout);
 }
 
 /* Stops at the first node whose data is not on this host. */
@@ -152,7 +151,7 @@ static enum err write_fetched(struct job *job)
             job->has_data = false;
             err = subtree_join(job->top, node->path, &local);
             if (err == ERR_OK) {
-                err = write_node(subtree->ctl, node, &job->data, &local, job->checkout);
+                err = write_node(node, &job->data, &local, job->checkout);
             }
         }
     }
@@ -190,20 +189,20 @@ static enum err write_metadata(struct job *job)
         err = subtree_join(job->top, node->path, &local);
         if (err == ERR_OK && is_copied(checkout, node) &&
             !set_metadata((const char *)local.data, node, /* is_data */ false, checkout)) {
-            err = local_error(subtree->ctl, &local, checkout);
+            err = local_error(&local, checkout);
         }
     }
     buffer_done(&local);
     return err;
 }
 
-enum err checkout_make_dir(const struct ctl *ctl, struct checkout *checkout)
+enum err checkout_make_dir(struct checkout *checkout)
 {
     enum err err =
         buffer_printf(&checkout->dir, "%s/quorumctl-XXXXXX", workdir_temporary(checkout->workdir));
 
     if (err == ERR_OK && mkdtemp((char *)checkout->dir.data) == NULL) {
-        err = local_error(ctl, &checkout->dir, checkout);
+        err = local_error(&checkout->dir, checkout);
     }
     if (err != ERR_OK) {
         buffer_clear(&checkout->dir);
@@ -212,7 +211,7 @@ enum err checkout_make_dir(const struct ctl *ctl, struct checkout *checkout)
     /* The copy must not inherit an ACL from the temporary directory. */
     if (removexattr((const char *)checkout->dir.data, POSIX_ACL_DEFAULT) != 0 && errno != ENODATA &&
         errno != ENOTSUP) {
-        return local_error(ctl, &checkout->dir, checkout);
+        return local_error(&checkout->dir, checkout);
     }
     return buffer_printf(&checkout->path, "%s/%s", (const char *)checkout->dir.data,
                          checkout->is_file && checkout->file_name != NULL ? checkout->file_name
@@ -502,7 +501,7 @@ static enum err write_part(struct subtree *subtree, const char *local, struct ch
 static enum err begin_copy(struct job *job)
 {
     struct checkout *checkout = job->checkout;
-    enum err err = checkout_make_dir(job->subtree->ctl, checkout);
+    enum err err = checkout_make_dir(checkout);
 
     if (err == ERR_OK && !checkout->saves_space) {
         fetch_begin(&checkout->fetch, checkout->workdir);
@@ -520,7 +519,6 @@ static enum err end_copy(struct job *job)
 
 static enum err write_copy(struct subtree *subtree, struct checkout *out)
 {
-    const struct ctl *ctl = subtree->ctl;
     struct job job = {.subtree = subtree, .checkout = out};
     enum err err = is_copied(out, &subtree->nodes[0]) ? run_step(&job, begin_copy) : ERR_INVALID;
 
@@ -529,10 +527,10 @@ static enum err write_copy(struct subtree *subtree, struct checkout *out)
         (void)run_step(&job, end_copy);
     }
     if (err == ERR_OK && out->has_lost_acl) {
-        (void)fprintf(stderr,
-                      "quorumctl: %s: %s: cannot store ACLs there, so some files of the copy have "
-                      "narrower modes; set --state or TMPDIR to a filesystem with ACLs\n",
-                      ctl->command->name, ESCAPED(out->dir));
+        message_print(LOG_LEVEL_WARN, NULL,
+                      "%s: cannot store ACLs there, so some files of the copy have narrower modes; "
+                      "set --state or TMPDIR to a filesystem with ACLs",
+                      ESCAPED(out->dir));
     }
     return err;
 }

@@ -131,7 +131,8 @@ static bool resolve_servers(const struct join *join)
         int status =
             getaddrinfo(host, NULL, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found);
         if (status != 0) {
-            return join_fail("cannot resolve the name %s: %s; correct it, or add it to /etc/hosts",
+            return join_fail(ERR_CONFIG,
+                             "cannot resolve the name %s: %s; correct it, or add it to /etc/hosts",
                              host, gai_strerror(status));
         }
         freeaddrinfo(found);
@@ -158,13 +159,13 @@ static bool take_steps(struct join *join)
 static bool join_under_lock(struct join *join)
 {
     if (geteuid() != 0) {
-        return join_fail("run it as root, because it writes to " JOIN_DIR);
+        return join_fail(ERR_PERM, "run it as root, because it writes to " JOIN_DIR);
     }
     (void)umask(022); /* The commands of all users read the files. */
     int dir = files_make_root(MOUNT_FILES, 0755) ? open(JOIN_DIR, O_RDONLY | O_CLOEXEC) : -1;
     if (dir < 0 || flock(dir, LOCK_EX) != 0) {
         (void)disk_close(dir, -1);
-        return join_fail(JOIN_DIR ": %s", strerror(errno));
+        return join_fail(err_from_errno(errno), JOIN_DIR ": %s", strerror(errno));
     }
     bool is_done = take_steps(join);
     (void)close(dir);

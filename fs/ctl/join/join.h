@@ -33,8 +33,8 @@ struct join {
 
 /* ---- join_files.c ---- */
 
-/* Escapes the message, so pass arguments as they are. Returns false. */
-bool join_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Like message_fail, but escapes the message, so pass arguments as they are. */
+bool join_fail(enum err err, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Fails if host.conf or the mount file exists with other settings. */
 bool join_check_files(const struct join *join);

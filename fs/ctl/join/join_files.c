@@ -20,7 +20,7 @@ struct file {
     char text[3 * PATH_MAX]; /* holds the servers and the mount point */
 };
 
-bool join_fail(const char *format, ...)
+bool join_fail(enum err err, const char *format, ...)
 {
     char text[PATH_MAX];
     va_list arguments;
@@ -29,8 +29,7 @@ bool join_fail(const char *format, ...)
     (void)vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
     (void)fflush(stdout);
-    (void)fprintf(stderr, "quorumctl: join: %s\n", ctl_quote(text));
-    return false;
+    return message_fail(NULL, err, "%s", ctl_quote(text));
 }
 
 /* ---- what is wanted ---- */
@@ -82,7 +81,7 @@ static bool has_same_host_conf(const struct join *join)
     struct host_conf conf;
 
     host_conf_read(HOST_CONF, &conf);
-    bool has = (conf.problem[0] == '\0' || join_fail("%s", conf.problem)) &&
+    bool has = (conf.problem[0] == '\0' || join_fail(ERR_CONFIG, "%s", conf.problem)) &&
                is_same(conf.server, join->servers) && is_same(conf.key, JOIN_KEY) &&
                is_same(conf.name, join->name);
     host_conf_done(&conf);
@@ -104,7 +103,8 @@ static bool has_same_mount_file(const struct join *join)
 
 static bool refuse(const struct file *wanted)
 {
-    (void)join_fail("%s exists and differs, so nothing was changed. Edit or remove it. This "
+    (void)join_fail(ERR_EXISTS,
+                    "%s exists and differs, so nothing was changed. Edit or remove it. This "
                     "command would write:",
                     wanted->path);
     (void)fputs(wanted->text, stderr);
@@ -141,7 +141,7 @@ static bool write_missing(const struct file *file)
         disk_prepare(AT_FDCWD, next, file->text, strlen(file->text)) != 0 ||
         chmod(next, 0644) != 0 || disk_sync(next) != 0 ||
         disk_switch(AT_FDCWD, next, file->path) != 0) {
-        return join_fail("%s: %s", file->path, strerror(errno));
+        return join_fail(err_from_errno(errno), "%s: %s", file->path, strerror(errno));
     }
     (void)printf("Wrote %s.\n", file->path);
     return true;

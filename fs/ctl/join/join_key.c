@@ -39,7 +39,8 @@ static void wipe(struct buffer *text)
 
 static bool fail_with(struct buffer *error)
 {
-    (void)join_fail("%s", error->len != 0 ? (const char *)error->data : err_text(ERR_MEMORY));
+    (void)join_fail(ERR_CONFIG, "%s",
+                    error->len != 0 ? (const char *)error->data : err_text(ERR_MEMORY));
     buffer_done(error);
     return false;
 }
@@ -55,8 +56,9 @@ static bool compare_with_saved(const struct tls_psk *key)
     bool is_same = strcmp(saved.name, key->name) == 0 &&
                    memcmp(saved.secret, key->secret, KEY_SECRET_BYTES) == 0;
     explicit_bzero(&saved, sizeof saved);
-    return is_same || join_fail(JOIN_KEY " has another key, so nothing was changed. Leave out "
-                                         "--key to use that one, or remove the file");
+    return is_same ||
+           join_fail(ERR_EXISTS, JOIN_KEY " has another key, so nothing was changed. Leave out "
+                                          "--key to use that one, or remove the file");
 }
 
 static bool save(struct join *join, const struct tls_psk *key)
@@ -71,7 +73,7 @@ static bool save(struct join *join, const struct tls_psk *key)
     int error = errno;
     wipe(&text);
     if (!join->is_key_new) {
-        return join_fail(JOIN_KEY ": %s", strerror(error));
+        return join_fail(err_from_errno(error), JOIN_KEY ": %s", strerror(error));
     }
     (void)printf("Wrote " JOIN_KEY ".\n");
     return true;
@@ -86,7 +88,8 @@ static bool take_input(struct join *join, const char *origin, struct buffer *inp
     if (buffer_printf(input, "%s", "") == ERR_OK &&
         strspn((const char *)input->data, " \t\r\n") == input->len) {
         return has_key() ||
-               join_fail("%s is empty, and this host has no saved key. If an earlier try has lost "
+               join_fail(ERR_KEY_NONE,
+                         "%s is empty, and this host has no saved key. If an earlier try has lost "
                          "the key, remove it with 'quorumctl key rm', and add it again",
                          origin);
     }
@@ -109,11 +112,12 @@ bool join_save_key(struct join *join)
     bool is_stdin = strcmp(file, "-") == 0;
     const char *origin = is_stdin ? "standard input" : file;
     if (!is_stdin && freopen(file, "r", stdin) == NULL) {
-        return join_fail("%s: %s", file, strerror(errno));
+        return join_fail(err_from_errno(errno), "%s: %s", file, strerror(errno));
     }
     bool is_done =
         (ctl_data("-", INPUT_BYTES_MAX, &input) == ERR_OK ||
-         join_fail("%s: this is not a key file: create one with quorumctl key add", origin)) &&
+         join_fail(ERR_CONFIG, "%s: this is not a key file: create one with quorumctl key add",
+                   origin)) &&
         take_input(join, origin, &input);
     wipe(&input);
     return is_done;
@@ -130,18 +134,19 @@ bool join_ensure_key(struct join *join)
     (void)uname(&system);
     const char *name = join->name != NULL ? join->name : system.nodename;
     if (!join->has_replica) {
-        return join_fail("this host has no key. On the host of a replica, run: quorumctl key add "
+        return join_fail(ERR_KEY_NONE,
+                         "this host has no key. On the host of a replica, run: quorumctl key add "
                          "%s | ssh %s quorumctl join --key - %s %s",
                          name, system.nodename, join->servers, join->mountpoint);
     }
     if (!parse_is_key_name(name, strlen(name))) {
-        return join_fail("the host name '%s' cannot name a key; give --name", name);
+        return join_fail(ERR_BAD_NAME, "the host name '%s' cannot name a key; give --name", name);
     }
     if (!key_add_here(join->ctl, name, PENDING_KEY)) {
         return false;
     }
     if (rename(PENDING_KEY, JOIN_KEY) != 0 || disk_sync(JOIN_DIR) != 0) {
-        return join_fail(JOIN_KEY ": %s", strerror(errno));
+        return join_fail(err_from_errno(errno), JOIN_KEY ": %s", strerror(errno));
     }
     join->is_key_new = true;
     (void)printf("Wrote " JOIN_KEY ".\n");
@@ -178,9 +183,8 @@ static void print_limits(const struct key_limits *limits)
                  limits->no_root ? ", and root counts as nobody (--no-root)" : "");
 }
 
-/* Unless the key is accepted, prints `prefix` and the reason of each server. */
-static enum reply ask(struct join *join, const char *servers, uint32_t timeout_ms,
-                      const char *prefix)
+/* Unless the key is accepted, prints the reason of each server: as a failure if `is_needed`, otherwise as a warning. */
+static enum reply ask(struct join *join, const char *servers, uint32_t timeout_ms, bool is_needed)
 {
     struct ctl probe = {.command = join->ctl->command,
                         .servers = servers,
@@ -195,7 +199,14 @@ static enum reply ask(struct join *join, const char *servers, uint32_t timeout_m
         struct buffer reasons = {0};
         client_status(probe.client, &status);
         client_explain(probe.client, &reasons);
-        (void)join_fail("%s: %s", prefix, reasons.len != 0 ? (const char *)reasons.data : servers);
+        const char *why = reasons.len != 0 ? (const char *)reasons.data : servers;
+        if (is_needed) {
+            (void)join_fail(status.is_key_refused ? ERR_ACCESS : ERR_TIMEOUT,
+                            "no replica accepts this host: %s", why);
+        } else {
+            (void)fflush(stdout);
+            message_warn("%s", ctl_quote(why));
+        }
         buffer_done(&reasons);
         reply = status.is_key_refused ? REPLY_REFUSED : REPLY_NONE;
     } else {
@@ -208,10 +219,12 @@ static enum reply ask(struct join *join, const char *servers, uint32_t timeout_m
 static bool fail_as_refused(const struct join *join)
 {
     if (join->is_key_new && join->ctl->key_given && unlink(JOIN_KEY) == 0) {
-        return join_fail("the ensemble refuses the key, so " JOIN_KEY
+        return join_fail(ERR_ACCESS,
+                         "the ensemble refuses the key, so " JOIN_KEY
                          " was removed again. Check the servers, and make a key on one of them");
     }
-    return join_fail("the servers refuse the key in " JOIN_KEY
+    return join_fail(ERR_ACCESS,
+                     "the servers refuse the key in " JOIN_KEY
                      ". Check their names, or remove that file and join with a new key");
 }
 
@@ -219,7 +232,7 @@ bool join_try_key(struct join *join)
 {
     size_t counts[REPLIES] = {0};
     enum reply reply = ask(join, join->servers, MAX(join->ctl->timeout_ms, ENSEMBLE_MS_MIN),
-                           "no replica accepts this host");
+                           /* is_needed */ true);
 
     if (reply == REPLY_REFUSED) {
         return fail_as_refused(join);
@@ -228,11 +241,11 @@ bool join_try_key(struct join *join)
         return false;
     }
     for (size_t i = 0; i < join->named.count; i++) {
-        counts[ask(join, join->named.list[i].address, SERVER_MS, "warning")]++;
+        counts[ask(join, join->named.list[i].address, SERVER_MS, /* is_needed */ false)]++;
     }
     if (counts[REPLY_ACCEPTED] == 0 && counts[REPLY_REFUSED] != 0) {
-        return join_fail("these servers refuse the key, so this host's replica is not of their "
-                         "ensemble; check their names");
+        return join_fail(ERR_STRANGER, "these servers refuse the key, so this host's replica is "
+                                       "not of their ensemble; check their names");
     }
     print_limits(&join->limits);
     return true;

@@ -57,19 +57,22 @@ bool join_check_mountpoint(const struct join *join)
     enum occupant occupant = find_occupant(join);
 
     if (!has_file && ctl_find_configured_mount(path, file)) {
-        return join_fail("%s has a mount for %s already; remove that, or leave out the mount point",
+        return join_fail(ERR_EXISTS,
+                         "%s has a mount for %s already; remove that, or leave out the mount point",
                          file, path);
     }
     if (occupant != OCCUPANT_NONE) {
         return (has_file && occupant == OCCUPANT_WANTED) ||
-               join_fail("%s is in another quorumfs mount; stop that, or leave out the mount point",
+               join_fail(ERR_BUSY,
+                         "%s is in another quorumfs mount; stop that, or leave out the mount point",
                          path);
     }
     int result = disk_for_each(path, stop_at_name, NULL);
     if (result < 0 && errno != ENOENT) {
-        return join_fail("%s: %s", path, strerror(errno));
+        return join_fail(err_from_errno(errno), "%s: %s", path, strerror(errno));
     }
-    return result <= 0 || join_fail("%s is not empty, and the mount would hide its files; move "
+    return result <= 0 || join_fail(ERR_NOT_EMPTY,
+                                    "%s is not empty, and the mount would hide its files; move "
                                     "them, or take another directory",
                                     path);
 }
@@ -88,7 +91,8 @@ static bool start_unit(const struct join *join)
 
     (void)files_format(unit, "quorumfs@%s", files_name(join->mount_file));
     return (program_run(reload) == 0 && program_run(enable) == 0) ||
-           join_fail("%s is not mounted: see 'journalctl -u %s', and then run this command again",
+           join_fail(ERR_NOT_READY,
+                     "%s is not mounted: see 'journalctl -u %s', and then run this command again",
                      join->mountpoint, unit);
 }
 
@@ -104,7 +108,8 @@ static bool start_program(const struct join *join)
         status < 0 ? strerror(errno) : "correct the error above, and run this command again";
     buffer_done(&options);
     if (status != 0) {
-        return join_fail("%s is not mounted: %s: %s", join->mountpoint, program, why);
+        return join_fail(ERR_NOT_READY, "%s is not mounted: %s: %s", join->mountpoint, program,
+                         why);
     }
     (void)printf(
         "This host has no systemd. Run this at each boot:\n\n    %s --file %s -o protect,bg\n\n",
@@ -120,7 +125,8 @@ static bool await_mount(const struct join *join)
 
     while (!answers(join, &options)) {
         if (clock_monotonic_ms() >= until_ms) {
-            return join_fail("%s is not mounted, or its mount does not answer; see the mount's "
+            return join_fail(ERR_TIMEOUT,
+                             "%s is not mounted, or its mount does not answer; see the mount's "
                              "log, and restart it",
                              join->mountpoint);
         }
@@ -129,13 +135,14 @@ static bool await_mount(const struct join *join)
     bool stops_jobs = options.len != 0 && strstr((const char *)options.data, "stop_jobs") != NULL;
     buffer_done(&options);
     return stops_jobs ||
-           join_fail("the mount at %s still runs without stop_jobs; restart it", join->mountpoint);
+           join_fail(ERR_STALE, "the mount at %s still runs without stop_jobs; restart it",
+                     join->mountpoint);
 }
 
 bool join_mount(const struct join *join)
 {
     if (find_occupant(join) == OCCUPANT_NONE && !files_make_root(join->mountpoint, 0755)) {
-        return join_fail("%s: %s", join->mountpoint, strerror(errno));
+        return join_fail(err_from_errno(errno), "%s: %s", join->mountpoint, strerror(errno));
     }
     bool is_started = program_has_systemd() ? start_unit(join) : start_program(join);
     return is_started && await_mount(join);

@@ -97,13 +97,14 @@ static void check_mount(void *arg, const struct mounted *mounted)
     }
     survey->has_outdated = true;
     if (!has_unit) {
-        (void)join_fail("the mount at %s %s; to restart it, unmount and mount it", mounted->path,
-                        problem);
+        (void)join_fail(ERR_STALE, "the mount at %s %s; to restart it, unmount and mount it",
+                        mounted->path, problem);
     } else if (program_has_systemd()) {
-        (void)join_fail("the mount at %s %s; run 'systemctl restart quorumfs@%s'", mounted->path,
-                        problem, files_name(file));
+        (void)join_fail(ERR_STALE, "the mount at %s %s; run 'systemctl restart quorumfs@%s'",
+                        mounted->path, problem, files_name(file));
     } else {
-        (void)join_fail("the mount at %s %s; restart quorumfs@%s: without systemd, unmount it, and "
+        (void)join_fail(ERR_STALE,
+                        "the mount at %s %s; restart quorumfs@%s: without systemd, unmount it, and "
                         "run 'quorumfs --file %s -o protect'",
                         mounted->path, problem, files_name(file), file);
     }
@@ -114,12 +115,12 @@ static void name_agents(void)
 {
     glob_t files = {0};
 
+    (void)fflush(stdout);
     (void)glob(JOIN_DIR "/watches/*.conf", 0, NULL, &files);
     for (size_t i = 0; i < files.gl_pathc; i++) {
         const char *name = files_name(files.gl_pathv[i]);
-        (void)join_fail("warning: a running agent keeps its key; run 'systemctl try-restart "
-                        "quorumfs-watch@%.*s'",
-                        (int)(strlen(name) - strlen(".conf")), name);
+        message_warn("a running agent keeps its key; run 'systemctl try-restart quorumfs-watch@%s'",
+                     ctl_escape(name, strlen(name) - strlen(".conf")));
     }
     globfree(&files);
 }
@@ -133,7 +134,7 @@ bool join_check_running(const struct join *join)
         name_agents();
     }
     return !survey.has_outdated ||
-           join_fail(
-               "the key is saved, but nothing was restarted, because that stops the jobs that "
-               "hold locks. Run this command again after the restart");
+           join_fail(ERR_STALE,
+                     "the key is saved, but nothing was restarted, because that stops the jobs "
+                     "that hold locks. Run this command again after the restart");
 }

@@ -220,8 +220,7 @@ static void refuse(struct migrate_task *task, enum err err)
 {
     bool expires = err == ERR_UNSUPPORTED && task->node.ttl_ms != 0;
 
-    (void)fprintf(stderr, "quorumctl: %s %s: left out: %s%s (%s)\n",
-                  task->migration->ctl->command->name, ctl_quote(text(&task->from)), err_text(err),
+    message_print(LOG_LEVEL_WARN, text(&task->from), "left out: %s%s (%s)", err_text(err),
                   expires ? ": a time to live needs -Dzookeeper.extendedTypesEnabled=true" : "",
                   err_name(err));
     migrate_note_loss(task->migration, LOST_NODES, text(&task->from));
@@ -234,8 +233,7 @@ static void after_raise(struct migrate_task *task)
 {
     if (task->err != ERR_OK) {
         migrate_note_loss(task->migration, LOST_NUMBERS, task->path);
-        (void)fprintf(stderr, "quorumctl: %s %s: cannot raise its sequence number: %s (%s)\n",
-                      task->migration->ctl->command->name, ctl_quote(task->path),
+        message_print(LOG_LEVEL_WARN, task->path, "cannot raise its sequence number: %s (%s)",
                       err_text(task->err), err_name(task->err));
     }
     task_end(task);
@@ -339,10 +337,8 @@ static void after_stamp(struct migrate_task *task)
         return;
     }
     if (is_too_new && task->side->has_stamps) {
-        (void)fprintf(stderr,
-                      "quorumctl: %s: versions and times are reset because some replicas run "
-                      "an older release\n",
-                      task->migration->ctl->command->name);
+        message_print(LOG_LEVEL_WARN, NULL,
+                      "versions and times are reset because some replicas run an older release");
         task->side->has_stamps = false;
     }
     count(task);

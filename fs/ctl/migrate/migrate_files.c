@@ -146,8 +146,7 @@ struct migrate_side *migrate_files_new(struct migration *migration, const char *
     }
     enum err err = files_read(dir, log_dir, &files->image, &message);
     if (err == ERR_OK && message.len != 0) {
-        (void)fprintf(stderr, "quorumctl: %s: %s\n", migration->ctl->command->name,
-                      ESCAPED(message));
+        message_print(LOG_LEVEL_WARN, NULL, "%s", ESCAPED(message));
     }
     if (!report(migration, err, &message)) {
         files_free(&files->side);

@@ -147,8 +147,7 @@ static enum err ask_servers(struct migration *migration)
     enum err err = migrate_place_ask(&migration->place, timeout_ms);
 
     if (err == ERR_CLOSED && migration->unreachable_ms_max > timeout_ms) {
-        (void)fprintf(stderr,
-                      "quorumctl: import: no server of the source answers; waiting for it\n");
+        message_print(LOG_LEVEL_INFO, NULL, "no server of the source answers; waiting for it");
     }
     while (err == ERR_CLOSED && clock_monotonic_ms() < end_ms && !migration->ctl->interrupted) {
         wait_a_little(migration->ctl);
@@ -176,10 +175,10 @@ static uint64_t count_clients(struct migration *migration, uint64_t own)
     }
     if (place->reported_ms != place->restarted_ms) {
         place->reported_ms = place->restarted_ms;
-        (void)fprintf(stderr,
-                      "quorumctl: import: a server of the source started or stopped; waiting "
-                      "%u s for its clients to reconnect\n",
-                      SESSION_MS / 1000);
+        message_print(
+            LOG_LEVEL_INFO, NULL,
+            "a server of the source started or stopped; waiting %u s for its clients to reconnect",
+            SESSION_MS / 1000);
     }
     return 1;
 }
@@ -245,9 +244,9 @@ enum ctl_exit migrate_import(struct migration *migration)
         remove_gone(migration);
         migration->merge = true;
         if (counts->nodes + counts->changed + counts->removed != changes) {
-            (void)fprintf(stderr,
-                          "quorumctl: import: %" PRIu64 " new, %" PRIu64 " changed, %" PRIu64
-                          " removed; the source has %" PRIu64 " clients\n",
+            message_print(LOG_LEVEL_INFO, NULL,
+                          "%" PRIu64 " new, %" PRIu64 " changed, %" PRIu64
+                          " removed; the source has %" PRIu64 " clients",
                           counts->nodes, counts->changed, counts->removed, clients);
         }
     }

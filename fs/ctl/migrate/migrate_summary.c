@@ -51,10 +51,13 @@ void migrate_progress(struct migration *migration)
         return;
     }
     migration->progress_ms = now_ms;
-    /* On a terminal the line overwrites itself. */
-    (void)fprintf(stderr, "quorumctl: %s: %" PRIu64 " nodes, %" PRIu64 " KiB%s",
-                  migration->ctl->command->name, counts->nodes + counts->changed + counts->same,
-                  counts->bytes / 1024, isatty(STDERR_FILENO) != 0 ? "\r" : "\n");
+    uint64_t nodes = counts->nodes + counts->changed + counts->same;
+    if (isatty(STDERR_FILENO)) {
+        ctl_progress("%" PRIu64 " nodes, %" PRIu64 " KiB", nodes, counts->bytes / KIB);
+    } else {
+        message_print(LOG_LEVEL_INFO, NULL, "%" PRIu64 " nodes, %" PRIu64 " KiB", nodes,
+                      counts->bytes / KIB);
+    }
 }
 
 /* Advice for the user after an incomplete run. */
@@ -78,15 +81,10 @@ void migrate_fail(struct migration *migration, const char *path, const char *sid
         return;
     }
     migration->failed = true;
-    if (migration->ctl->json) {
-        ctl_json_print(OBJECT(FIELD("error", err_name(err)),
-                              FIELD("text", hint != NULL ? hint : text),
-                              FIELD_IF(path != NULL, "path", wire_text(path))));
-    }
-    (void)fprintf(stderr, "quorumctl: %s%s%s: %s%s%s%s%s (%s)\n", migration->ctl->command->name,
-                  path != NULL ? " " : "", path != NULL ? ctl_quote(path) : "",
-                  side != NULL ? side : "", side != NULL ? ": " : "", text,
-                  hint != NULL ? ": " : "", hint != NULL ? hint : "", err_name(err));
+    message_keep_failure(path, err, hint != NULL ? hint : text, /* details */ NULL);
+    message_print(LOG_LEVEL_ERROR, path, "%s%s%s%s%s (%s)", side != NULL ? side : "",
+                  side != NULL ? ": " : "", text, hint != NULL ? ": " : "",
+                  hint != NULL ? hint : "", err_name(err));
 }
 
 void migrate_no_memory(struct migration *migration)
@@ -201,7 +199,7 @@ static void print_json(const struct migration *migration)
         OBJECT_ADD(examples, FIELD_IF(lost->count != 0, losses[i].key, json_examples(lost)));
     }
     ctl_json_print(OBJECT_ADD(
-        object, FIELD("examples", examples),
+        message_move_failure(object), FIELD("examples", examples),
         FIELD_IF(maxbuffer(migration) != 0, "jute_maxbuffer", maxbuffer(migration)),
         FLAG("dry_run", migration->dry), FLAG("complete", !migrate_is_stopped(migration))));
 }
@@ -211,9 +209,10 @@ void migrate_summary(const struct migration *migration)
     const char *verb = migration->imports ? "imported" : "exported";
     const struct migrate_counts *counts = &migration->counts;
 
+    ctl_progress_end();
     if (migrate_is_stopped(migration)) {
-        (void)fprintf(stderr, "quorumctl: %s: %s; %s\n", migration->ctl->command->name,
-                      migration->failed ? "not complete" : "interrupted", advice(migration));
+        (void)message_fail(NULL, ERR_CANCELED, "%s; %s",
+                           migration->failed ? "not complete" : "interrupted", advice(migration));
     }
     if (migration->ctl->json) {
         print_json(migration);

@@ -55,8 +55,8 @@ static enum err list_children(struct walk *walk, struct list *list)
     }
     list->count = 0;
     if (err == ERR_ACCESS || err == ERR_NAME_TOO_LONG) {
-        (void)fprintf(stderr, "quorumctl: du %s: not counted: %s (%s)\n", ESCAPED(ctl->path),
-                      err_text(err), err_name(err));
+        message_print(LOG_LEVEL_WARN, ctl_target(ctl), "not counted: %s (%s)", err_text(err),
+                      err_name(err));
         walk->is_incomplete = true;
         return ERR_OK;
     }

@@ -185,6 +185,7 @@ static enum ctl_exit remove_arguments(struct ctl *ctl, Wire__Request *remove)
         } else {
             (void)ctl_fail(ctl, ctl->argv[i], err);
         }
+        message_flush(); /* Each argument has its own object. */
         code = err != ERR_OK ? CTL_FAILED : code;
     }
     return code;

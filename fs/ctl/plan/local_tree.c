@@ -188,9 +188,8 @@ static bool warn_of_extra(const struct local_tree *local, const FTSENT *entry)
     bool has_data = has_extra_data(local, entry);
 
     if (has_name != has_data) {
-        (void)fprintf(stderr, "quorumctl: %s: warning: %s is not copied, because %s %s\n",
-                      subtree->ctl->command->name, ESCAPED(subtree->path), local->extra.option,
-                      has_name ? "replaces it" : "has the same content");
+        message_warn("%s is not copied, because %s %s", ESCAPED(subtree->path), local->extra.option,
+                     has_name ? "replaces it" : "has the same content");
     }
     return has_name || has_data;
 }
@@ -222,9 +221,7 @@ static enum err take_entry(struct local_tree *local, FTS *walk, FTSENT *entry)
         return ERR_MEMORY;
     }
     if (is_key_in_use(local, entry)) {
-        (void)fprintf(stderr,
-                      "quorumctl: %s: warning: %s is not copied, because it is the key in use\n",
-                      subtree->ctl->command->name, ESCAPED(subtree->path));
+        message_warn("%s is not copied, because it is the key in use", ESCAPED(subtree->path));
         return ERR_OK;
     }
     if (entry->fts_level != FTS_ROOTLEVEL && entry->fts_info != FTS_DP &&

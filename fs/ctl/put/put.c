@@ -471,9 +471,8 @@ static void warn_of_empty_pattern(const char *const *excludes)
 {
     for (size_t i = 0; excludes != NULL && excludes[i] != NULL; i++) {
         if (excludes[i][0] == '\0') {
-            (void)fputs("quorumctl: warning: --exclude has an empty pattern, which leaves nothing "
-                        "out; is a variable unset?\n",
-                        stderr);
+            message_warn(
+                "--exclude has an empty pattern, which leaves nothing out; is a variable unset?");
         }
     }
 }

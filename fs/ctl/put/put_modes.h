@@ -27,7 +27,7 @@ struct put_modes {
     bool is_secrets;  /* the target is a single file with the name .qsecrets */
     Wire__Attr top;   /* the local attributes of the top */
     size_t counts[PUT_WARNINGS];
-    struct buffer warnings; /* one a line */
+    struct buffer warnings; /* each ends with a NUL */
 };
 
 /* True if the local file or directory is in a work tree of git. */

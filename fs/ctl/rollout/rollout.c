@@ -54,8 +54,11 @@ static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *
     } else if (row != NULL) {
         why = "all hosts are offline; 'quorumctl rollout status --long' names them";
     }
-    (void)fprintf(stderr, "quorumctl: rollout %s: %s\n",
-                  row != NULL ? ESCAPED(row->path) : ESCAPED(ctl->path), why);
+    char path[PATH_BYTES_MAX + 1];
+    if (row != NULL) {
+        (void)snprintf(path, sizeof path, "%.*s", (int)row->path.len, (const char *)row->path.data);
+    }
+    message_print(LOG_LEVEL_WARN, row != NULL ? path : ctl_target(ctl), "%s", why);
     return true;
 }
 
@@ -64,11 +67,9 @@ static void explain_abandoned(const struct ctl *ctl, const Wire__Rollout *row)
 {
     if (row != NULL) {
         (void)fflush(stdout);
-        (void)fprintf(stderr,
-                      "quorumctl: rollout %s: a deploy has died and left its pin, which keeps "
-                      "changes from the hosts; "
-                      "'quorumctl deploy --abort' ends it\n",
-                      ESCAPED(ctl->path));
+        message_print(LOG_LEVEL_WARN, ctl_target(ctl),
+                      "a deploy has died and left its pin, which keeps changes from the hosts; "
+                      "'quorumctl deploy --abort' ends it");
     }
 }
 
@@ -223,7 +224,7 @@ static void roll_back(struct ctl *ctl, const struct rollout_table *table, const 
         err = rollout_read(ctl, wait->begin_zxid, /* all_reports */ true, &all);
     }
     if (err != ERR_OK) {
-        (void)fprintf(stderr, "quorumctl: rollout: cannot read the reports: %s\n", err_text(err));
+        (void)message_fail(NULL, err, "cannot read the reports: %s", err_text(err));
     }
     rollout_roll_back(ctl, table, err == ERR_OK ? &all : NULL, wait->begin_zxid, json);
     rollout_table_done(&all);
@@ -239,10 +240,10 @@ static enum ctl_exit finish_superseded(const struct ctl *ctl, const struct wait 
         ctl_json_print(OBJECT(FIELD("result", is_rolled_back ? "refused" : "superseded"),
                               FIELD("superseded_by", later->zxid)));
     }
-    (void)fprintf(
-        stderr, "quorumctl: rollout %s: zxid %" PRIu64 " was %s by zxid %" PRIu64 " (%s)\n",
-        ESCAPED(ctl->path), wait->change_zxid, is_rolled_back ? "rolled back" : "superseded",
-        later->zxid, ctl_quote(later->writer));
+    message_print(LOG_LEVEL_WARN, ctl_target(ctl),
+                  "zxid %" PRIu64 " was %s by zxid %" PRIu64 " (%s)", wait->change_zxid,
+                  is_rolled_back ? "rolled back" : "superseded", later->zxid,
+                  ctl_quote(later->writer));
     return is_rolled_back ? CTL_REFUSED : CTL_INCOMPLETE;
 }
 
@@ -271,7 +272,7 @@ static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
     if (ctl->json) {
         const char *result = code == CTL_REFUSED ? "refused" : "incomplete";
         (void)json_object_set_new(object, "result", json_string(code == CTL_OK ? "done" : result));
-        ctl_json_print(object);
+        ctl_json_print(message_move_failure(object));
     }
     return code;
 }
@@ -325,8 +326,7 @@ static enum ctl_exit run_wait(struct ctl *ctl, char **argv)
 static void warn_if_missing(struct ctl *ctl)
 {
     if (ctl_ask(ctl, REQUEST_LOOKUP(AT_TARGET(ctl)), NULL) == ERR_NO_NODE) {
-        (void)fprintf(stderr, "quorumctl: rollout %s: warning: this path does not exist\n",
-                      ESCAPED(ctl->path));
+        message_warn_about(ctl_target(ctl), ERR_OK, "this path does not exist");
     }
 }
 

@@ -68,8 +68,7 @@ static const Wire__Rollout *find_deploy(const struct rollout_table *table)
 }
 
 /* Tells the user about a deploy that is new to this wait. `row` is NULL if the table shows none. */
-static void meet(const struct ctl *ctl, const Wire__Rollout *row, uint64_t wait_ms,
-                 struct holder *holder)
+static void meet(const Wire__Rollout *row, uint64_t wait_ms, struct holder *holder)
 {
     uint64_t lock_zxid = row != NULL ? row->lock_zxid : 0;
     const Wire__Stage *stage = row != NULL ? row->stage : NULL;
@@ -83,9 +82,8 @@ static void meet(const struct ctl *ctl, const Wire__Rollout *row, uint64_t wait_
         holder->until_ms = MIN(clock_monotonic_ms() + wait_ms + KILLED_MS, holder->limit_ms);
     }
     if (is_new && row != NULL) {
-        (void)fprintf(stderr,
-                      "quorumctl: %s: waiting for the deploy of %s by %s. To roll it back:\n",
-                      ctl->command->name, ESCAPED(row->only_path), ESCAPED(row->deployer));
+        message_print(LOG_LEVEL_INFO, NULL, "waiting for the deploy of %s by %s. To roll it back:",
+                      ESCAPED(row->only_path), ESCAPED(row->deployer));
         rollout_print_abort(stderr, row);
     }
 }
@@ -100,7 +98,7 @@ static enum err await_end(struct ctl *ctl, uint64_t wait_ms, struct holder *hold
         err = rollout_read(ctl, 0, /* all_reports */ false, &table);
         const Wire__Rollout *row = err == ERR_OK ? find_deploy(&table) : NULL;
         bool was_shown = holder->lock_zxid != 0 && holder->lock_zxid != UINT64_MAX;
-        meet(ctl, row, wait_ms, holder);
+        meet(row, wait_ms, holder);
         if (err != ERR_OK || (row == NULL && (was_shown || polls >= BLIND_PAUSES))) {
             break;
         }
@@ -134,7 +132,7 @@ static enum err await_grant(struct ctl *ctl, uint64_t ino, uint64_t ticket, uint
         const Wire__Rollout *row = find_deploy(&table);
         if (row != NULL) {
             busy_ms = clock_monotonic_ms();
-            meet(ctl, row, wait_ms, holder);
+            meet(row, wait_ms, holder);
             err = busy_ms < holder->until_ms ? ERR_OK : ERR_BUSY;
         }
         rollout_pause(ctl, &table);

@@ -169,15 +169,11 @@ static void choose_state(struct ctl *ctl, const struct rollout_table *table,
 static void roll_back_path(struct ctl *ctl, struct rollback *rollback)
 {
     struct restore_request *request = &rollback->request;
-    bool is_json = ctl->json;
 
     if (request->at_zxid == 0) {
         return;
     }
-    /* Print errors only on stderr, because the command's output must be a single JSON object. */
-    ctl->json = false;
     enum ctl_exit code = restore_past_path(ctl, request);
-    ctl->json = is_json;
     if (rollback->outcome == ROLLBACK_RESTORED && request->zxid == 0) {
         rollback->outcome = code == CTL_OK ? ROLLBACK_SAME : ROLLBACK_FAILED;
     }

@@ -132,8 +132,7 @@ void rollout_print_versions(struct ctl *ctl, json_t *json)
         err = show_table(ctl, &table, json_object_get(json, "versions"));
     }
     if (err != ERR_OK) {
-        (void)fprintf(stderr, "quorumctl: %s: warning: cannot list the versions of the hosts: %s\n",
-                      ctl->command->name, err_text(err));
+        message_warn("cannot list the versions of the hosts: %s", err_text(err));
     }
     rollout_table_done(&table);
 }

@@ -234,9 +234,9 @@ enum ctl_exit queue_fail(const struct keeper *keeper, enum err err)
     if (err != ERR_BUSY) {
         return keeper_fail(keeper, keeper->path, err);
     }
-    ctl_report(keeper->ctl, LOG_LEVEL_ERROR, (const char *)keeper->ctl->unresolved.data, err,
-               "a job holds this name as its lock, such as by mkdir; let all "
-               "hosts lock in the same way, or use another name");
+    (void)message_fail((const char *)keeper->ctl->unresolved.data, err,
+                       "a job holds this name as its lock, such as by mkdir; let all hosts lock in "
+                       "the same way, or use another name");
     return CTL_NOT_ACQUIRED;
 }
 
@@ -245,8 +245,8 @@ void queue_release(struct keeper *keeper, const struct queue_lock *lock)
     enum err err = request_lock(keeper->ctl, lock, NULL, NULL);
 
     if (err != ERR_OK && err != ERR_SESSION_EXPIRED) {
-        ctl_report(keeper->ctl, LOG_LEVEL_WARN, keeper->path, err,
-                   "cannot release the lock: %s; it is released when the session ends",
-                   err_text(err));
+        message_warn_about(keeper->path, err,
+                           "cannot release the lock: %s; it is released when the session ends",
+                           err_text(err));
     }
 }

@@ -66,8 +66,8 @@ static enum ctl_exit campaign_and_run(struct keeper *keeper)
     }
     enum ctl_exit code = keeper_run(keeper);
     if (keeper_starts_over(keeper)) {
-        logging_print(LOG_LEVEL_INFO, "quorumctl: elect %s: joining the queue again\n",
-                      ctl_quote(keeper->path));
+        message_flush();
+        message_print(LOG_LEVEL_INFO, keeper->path, "joining the queue again");
     }
     if (code == CTL_LOST) {
         return code;
@@ -84,7 +84,8 @@ static enum ctl_exit show(struct ctl *ctl, struct buffer *path)
     struct buffer data = {0};
     struct node_version version;
 
-    if (!ctl_allow_relay(ctl) || !ctl_connect(ctl, /* session */ false)) {
+    if (!ctl_allow_relay(ctl, "read the file 'leader' in that directory") ||
+        !ctl_connect(ctl, /* session */ false)) {
         return CTL_BROKEN;
     }
     enum err err = resolve_now(ctl, FOLLOW_ALL, /* changes */ false, &ctl->path);

@@ -52,9 +52,9 @@ static void on_workers_slow(uv_timer_t *timer)
     const struct keeper *keeper = timer->data;
     uint32_t left_ms = STOP_GRACE_MS - QUIET_MS;
 
-    logging_print(LOG_LEVEL_INFO,
-                  "quorumctl: %s %s: waiting for the program's workers; they are killed in %u s\n",
-                  keeper->ctl->command->name, ctl_quote(keeper->path), left_ms / SECOND_MS);
+    message_print(LOG_LEVEL_INFO, keeper->path,
+                  "waiting for the program's workers; they are killed in %u s",
+                  left_ms / SECOND_MS);
     (void)uv_timer_start(timer, on_workers_overdue, left_ms, /* repeat */ 0);
 }
 
@@ -248,8 +248,8 @@ static void report_loss(struct keeper *keeper)
         why = "its mount now has a longer session_timeout, which only a new session can outlast";
     }
     keeper->is_terminating = true;
-    ctl_report(keeper->ctl, LOG_LEVEL_ERROR, keeper->path, ERR_LOCK_LOST,
-               "the lock is lost: %s; terminating the program", why);
+    (void)message_fail(keeper->path, ERR_LOCK_LOST, "the lock is lost: %s; terminating the program",
+                       why);
 }
 
 /* Terminates the program if the lease has ended. */
@@ -465,9 +465,10 @@ static bool may_miss_writes(struct ctl *ctl)
 /* The session is left open, so that it ends by its timeout, and thus after the mount's. */
 static _Noreturn void leave_lock(const struct keeper *keeper, enum ctl_exit code)
 {
-    ctl_report(keeper->ctl, LOG_LEVEL_WARN, keeper->path, ERR_TIMEOUT,
-               "the mount has not published this host's writes yet; the "
-               "lock ends with the session timeout");
+    message_warn_about(keeper->path, ERR_TIMEOUT,
+                       "the mount has not published this host's writes yet; the lock ends with the "
+                       "session timeout");
+    message_flush();
     _exit((int)code);
 }
 
@@ -478,10 +479,10 @@ static enum ctl_exit finish_writes(struct keeper *keeper, enum ctl_exit code)
 
     if (code == CTL_OK &&
         (state == WRITES_LOST || (state == WRITES_PENDING && may_miss_writes(keeper->ctl)))) {
-        ctl_report(keeper->ctl, LOG_LEVEL_ERROR, keeper->path, ERR_IO,
-                   "the mount %s output of the program (see its log, and the "
-                   "program's errors); run the program again",
-                   state == WRITES_LOST ? "has lost" : "may lose");
+        (void)message_fail(keeper->path, ERR_IO,
+                           "the mount %s output of the program (see its log, and the program's "
+                           "errors); run the program again",
+                           state == WRITES_LOST ? "has lost" : "may lose");
         code = CTL_BROKEN;
     }
     if (state == WRITES_PENDING && has_first_session(keeper)) {
@@ -623,17 +624,17 @@ static void outlast_mount(struct keeper *keeper)
     if (!ctl->given[KEEPER_TIMEOUT]) {
         keeper->session_ms = MAX(keeper->session_ms, needed_ms);
     } else if (keeper->session_ms < needed_ms) {
-        ctl_report(ctl, LOG_LEVEL_WARN, NULL, ERR_CONFIG,
-                   "warning: this lock can end before the session of its mount, "
-                   "so a stopped program's writes can replace those of the next holder; use "
-                   "--session-timeout %.10g, or leave the option out",
-                   (double)needed_ms / SECOND_MS);
+        message_warn_about(NULL, ERR_CONFIG,
+                           "this lock can end before the session of its mount, so a stopped "
+                           "program's writes can replace those of the next holder; use "
+                           "--session-timeout %.10g, or leave the option out",
+                           (double)needed_ms / SECOND_MS);
     }
 }
 
 enum ctl_exit keeper_launch(struct keeper *keeper, bool again)
 {
-    if (!ctl_allow_relay(keeper->ctl)) {
+    if (!ctl_allow_relay(keeper->ctl, "flock(1)")) {
         return CTL_BROKEN;
     }
     if (keeper->needs_session) {

@@ -165,17 +165,17 @@ static enum ctl_exit exit_code_of(struct ctl *ctl, const struct launcher *launch
     }
     end_program(launcher, family);
     if (outcome->frozen) {
-        ctl_report(ctl, LOG_LEVEL_ERROR, NULL, ERR_LOCK_LOST,
-                   "the lock is lost: the helper process quorum-keeper was frozen; "
-                   "the program was terminated");
+        (void)message_fail(NULL, ERR_LOCK_LOST,
+                           "the lock is lost: the helper process quorum-keeper was frozen; the "
+                           "program was terminated");
         atomic_store(&launcher->shared->lost, true);
         end_session(ctl, launcher);
         return CTL_LOST;
     }
-    ctl_report(ctl, LOG_LEVEL_ERROR, NULL, ERR_CANCELED,
-               "the helper process quorum-keeper was killed (signal %d); %s",
-               WTERMSIG(outcome->status),
-               family->program != 0 ? "the program was terminated" : "the program was not started");
+    (void)message_fail(
+        NULL, ERR_CANCELED, "the helper process quorum-keeper was killed (signal %d); %s",
+        WTERMSIG(outcome->status),
+        family->program != 0 ? "the program was terminated" : "the program was not started");
     end_session(ctl, launcher);
     return CTL_BROKEN;
 }
@@ -192,6 +192,7 @@ static pid_t fork_keeper(struct launcher *launcher, int *out_alive_end)
     atomic_store(&launcher->shared->program, 0);
     atomic_store(&launcher->shared->lost, false);
     launcher->shared->key = (struct client_key){0};
+    message_flush();
     pid_t keeper = fork();
     if (keeper == 0) {
         (void)close(ends[1]);
@@ -244,8 +245,7 @@ enum ctl_exit launcher_run(struct ctl *ctl, const struct launcher_plan *plan)
             return plan->keep(&launcher, plan->arg);
         }
         if (keeper < 0) {
-            ctl_report(ctl, LOG_LEVEL_ERROR, NULL, err_from_errno(errno), "fork: %s",
-                       strerror(errno));
+            (void)message_fail(NULL, err_from_errno(errno), "fork: %s", strerror(errno));
             return CTL_BROKEN;
         }
         struct outcome outcome = supervise_keeper(&launcher, keeper);
@@ -343,8 +343,8 @@ enum ctl_exit launcher_start_program(const struct ctl *ctl, const struct launche
         (void)waitpid(program, NULL, 0);
         launcher_take_terminal(launcher, program);
     }
-    ctl_report(ctl, LOG_LEVEL_ERROR, NULL, err_from_errno(error), "%s: %s", ctl_quote(arguments[0]),
-               strerror(error));
+    (void)message_fail(NULL, err_from_errno(error), "%s: %s", ctl_quote(arguments[0]),
+                       strerror(error));
     if (program < 0) {
         return CTL_BROKEN;
     }

@@ -29,8 +29,8 @@ static enum ctl_exit take_and_run(struct keeper *keeper)
     }
     if (err != ERR_OK) {
         if (keeper_stop_code(keeper) == CTL_NOT_ACQUIRED) {
-            logging_print(LOG_LEVEL_WARN, "quorumctl: lock %s: timed out after %.10g s\n",
-                          ctl_quote(keeper->path), (double)locking->wait_ms / SECOND_MS);
+            (void)message_fail(keeper->path, ERR_TIMEOUT, "timed out after %.10g s",
+                               (double)locking->wait_ms / SECOND_MS);
         }
         return queue_fail(keeper, err);
     }

@@ -69,9 +69,8 @@ static enum ctl_exit leave_to_others(const struct once *once)
 
     CHECK(other != NULL);
     if (isatty(STDERR_FILENO)) {
-        logging_print(
-            LOG_LEVEL_INFO, "quorumctl: once %s: nothing to do: %s has the tick %s (%s)\n",
-            ctl_quote(once->keeper.path), other->host, other->tick.text, record_result(other).text);
+        message_print(LOG_LEVEL_INFO, once->keeper.path, "nothing to do: %s has the tick %s (%s)",
+                      other->host, other->tick.text, record_result(other).text);
     }
     return CTL_OK;
 }
@@ -80,9 +79,9 @@ static void report_lost(const struct once *once)
 {
     for (size_t i = 0; i < once->caller.lost.count; i++) {
         const struct run *run = &once->caller.lost.runs[i];
-        ctl_report(once->keeper.ctl, LOG_LEVEL_WARN, once->keeper.path, ERR_LOCK_LOST,
-                   "warning: the run of %s on %s is lost: it has left no result; check its work",
-                   run->tick.text, run->host);
+        message_warn_about(once->keeper.path, ERR_LOCK_LOST,
+                           "the run of %s on %s is lost: it has left no result; check its work",
+                           run->tick.text, run->host);
     }
 }
 
@@ -139,16 +138,14 @@ static void begin_cleanup(struct once *once)
 /* Reports a failure itself, because that must not change the exit code. */
 static enum err write_result(struct once *once, enum run_state state)
 {
-    struct ctl *ctl = once->keeper.ctl;
     enum tick_verdict verdict;
 
     begin_cleanup(once);
     enum err err = move_to(once, state, &verdict);
     if (err != ERR_OK) {
-        ctl_report(ctl, LOG_LEVEL_WARN, once->keeper.path, err,
-                   "warning: cannot record the result '%s' of %s: %s",
-                   record_result(&once->caller.run).text, once->caller.run.tick.text,
-                   err == ERR_INVALID ? "the file has other data now" : err_text(err));
+        message_warn_about(once->keeper.path, err, "cannot record the result '%s' of %s: %s",
+                           record_result(&once->caller.run).text, once->caller.run.tick.text,
+                           err == ERR_INVALID ? "the file has other data now" : err_text(err));
     }
     return err;
 }
@@ -387,6 +384,6 @@ const struct command command_once = {
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,
     .is_lasting = true,
-    .reports_in_json = true,
+    .warns_in_json = true,
     .run = run,
 };

@@ -62,7 +62,8 @@ enum ctl_exit once_check(struct ctl *ctl, uint64_t age_ms_max)
     struct record_file file = {0};
     struct tick_check check;
 
-    if (!ctl_allow_relay(ctl) || !ctl_connect(ctl, /* session */ false)) {
+    if (!ctl_allow_relay(ctl, "read the runs in the job's file") ||
+        !ctl_connect(ctl, /* session */ false)) {
         return CTL_BROKEN;
     }
     enum err err = look(ctl, age_ms_max, &file, &check);

@@ -158,10 +158,9 @@ void register_remove(struct keeper *keeper, struct registration *registration)
     enum err err =
         ctl_ask(keeper->ctl, REQUEST_REMOVE(AT_INO(registration->ino), .owned = true), NULL);
     if (err != ERR_OK && err != ERR_NO_NODE && err != ERR_SESSION_EXPIRED) {
-        logging_print(
-            LOG_LEVEL_WARN,
-            "quorumctl: %s %s: cannot remove the node: %s; it is removed when the session ends\n",
-            keeper->ctl->command->name, ESCAPED(registration->path), err_text(err));
+        message_print(LOG_LEVEL_WARN, (const char *)registration->path.data,
+                      "cannot remove the node: %s; it is removed when the session ends",
+                      err_text(err));
     }
 }
 

@@ -51,13 +51,13 @@ static void iteration(struct keeper *keeper)
     keeper->attached = false;
     enum err err = register_all(running);
     if (err == ERR_OK) {
-        logging_print(
-            LOG_LEVEL_WARN,
-            "quorumctl: run: the session was lost; the nodes were registered again in a new one\n");
+        message_print(LOG_LEVEL_WARN, NULL,
+                      "the session was lost; the nodes were registered again in a new one");
     } else if (err != ERR_CANCELED && err != ERR_SESSION_EXPIRED) {
         /* Do not retry, because only an operator can fix this error. */
         running->losses = keeper->losses;
         (void)ctl_fail(keeper->ctl, running->failed, err);
+        message_flush();
     }
 }
 

@@ -25,9 +25,8 @@ static void show(struct contact *contact, const char *what, const char *detail)
 static void note_contact(struct contact *contact, const char *server, uint64_t now_ms)
 {
     if (contact->is_lost) {
-        logging_print(LOG_LEVEL_INFO,
-                      "quorumctl: watch %s: regained contact through %s after %" PRIu64 " s\n",
-                      ctl_quote(contact->path), ctl_quote(server),
+        message_print(LOG_LEVEL_INFO, contact->path,
+                      "regained contact through %s after %" PRIu64 " s", ctl_quote(server),
                       (now_ms - contact->seen_ms) / SECOND_MS);
     }
     contact->is_lost = false;
@@ -46,9 +45,8 @@ static void note_loss(struct contact *contact, const struct client_status *statu
     }
     const char *why = buffer.len != 0 ? (const char *)buffer.data : "no replica answers";
     if (!contact->is_lost) {
-        logging_print(LOG_LEVEL_WARN,
-                      "quorumctl: watch %s: lost contact with the ensemble: %s; trying again\n",
-                      ctl_quote(contact->path), ctl_quote(why));
+        message_print(LOG_LEVEL_WARN, contact->path,
+                      "lost contact with the ensemble: %s; trying again", ctl_quote(why));
     }
     contact->is_lost = true;
     show(contact, "No contact with the ensemble:", why);

@@ -4,12 +4,15 @@
  */
 #include "fs/ctl/watch/rollback_service.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "fs/ctl/core/message.h"
 
 #define VARIABLE "QUORUMFS_UNDOER"
 
@@ -53,7 +56,7 @@ void rollback_service_accept(void)
     }
     /* Setting the size works even on a full disk. Never cut a file that has data. */
     if (fstat(file, &status) == 0 && status.st_size == 0 && ftruncate(file, 1) != 0) {
-        perror("quorumctl: rollout: " VARIABLE);
+        message_print(LOG_LEVEL_ERROR, NULL, VARIABLE ": %s", strerror(errno));
     }
     (void)close(file);
 }

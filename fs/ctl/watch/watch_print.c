@@ -88,9 +88,7 @@ static enum ctl_exit write_lines(struct watching *watching)
 {
     for (size_t at = 0; at < watching->lines.len && !watching_is_over(watching);) {
         if (!write_some(&watching->lines, &at)) {
-            if (errno != EPIPE) {
-                (void)fprintf(stderr, "quorumctl: standard output: %s\n", strerror(errno));
-            }
+            message_fail_output(errno);
             return CTL_FAILED;
         }
         (void)uv_run(&watching->ctl->loop, UV_RUN_NOWAIT);
