@@ -211,8 +211,12 @@ enum err quorum_text_read_ids(const uint8_t *text, size_t len, uint64_t *out, si
 
     *out_count = 0;
     while (next_piece(&pieces, piece, sizeof piece, &fits)) {
-        if (!fits || *out_count == MEMBERS_MAX) {
-            return bad(error, piece, "too long, or too many ids for one ensemble");
+        if (!fits) {
+            return bad(error, piece, "the id is too long");
+        }
+        if (*out_count == MEMBERS_MAX) {
+            _Static_assert(MEMBERS_MAX == 16, "the message names the limit");
+            return bad(error, piece, "more than 16 ids");
         }
         if (parse_u64(piece, 1, INT64_MAX, &out[*out_count]) != ERR_OK) {
             return bad(error, piece, "is not the id of a server");

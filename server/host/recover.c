@@ -625,8 +625,8 @@ void recover_describe_take_over(const struct lineage *lineage, struct buffer *te
         "agents will install its older state on their hosts. Newer locks are lost, and\n"
         "those of dead hosts stay until their session timeout.\n"
         "Permanently stop the replicas of the previous ensemble.\n"
-        "Hosts that were started after a restore or recovery without --take-over have\n"
-        "another lineage, and will refuse this ensemble. To let them follow, run quorumd\n"
-        "with --recover-alone --yes --take-over=ID,\n" ID_HINT,
+        "If an earlier restore or recovery lacked --take-over, hosts started since then\n"
+        "have another lineage, and will refuse this ensemble. To let them follow, run\n"
+        "quorumd with --recover-alone --yes --take-over=ID,\n" ID_HINT,
         get_be64(lineage->id), get_be64(lineage->id + 8));
 }

@@ -329,10 +329,10 @@ run_harmful()
     echo mine | install -D /dev/stdin "$T/web1/own"
     for pattern in 'a.key b.key' 'none own' '["a.key"]' '[*.key]' 'none "a.key"' '“a.key”'; do
         configure web1 "exclude = $pattern" 'delete = true'
-        fails 1 "*matches no name, but*one line 'exclude' for each*" quorumctl watch --file web1.conf --dry-run
+        fails 1 "*matches nothing; did you mean*one unquoted pattern on each*" quorumctl watch --file web1.conf --dry-run
     done
     start web1 'exclude = a.key b.key'
-    reports web1 '.state == "refused" and (.output | test("matches no name"))'
+    reports web1 '.state == "refused" and (.output | test("matches nothing"))'
     prints own ls web1
     settle web2 'exclude = old conf' 'exclude = b[0-9]*' 'exclude = backup *' 'exclude = new\ conf' 'exclude = x y'
     prints 'a.key, conf' ls -m web2

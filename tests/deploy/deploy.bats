@@ -101,7 +101,7 @@ has the version of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     two_hosts
     stall web1 v2 --canary web1
     q create /config/app/other mine
-    ends_with 4 v2 '*was changed meanwhile*not rolled back*its pin is left*until it reaches a majority*'
+    ends_with 4 v2 '*was changed meanwhile*not rolled back*its pin is left*once that host reaches a majority*'
     prints mine q get /config/app/other
     rm "$T/web1.slow"
     wait_for 10 installed web1 v1 v2 v1

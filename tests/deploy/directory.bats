@@ -100,7 +100,7 @@ have_modes()
     ln -s ../elsewhere "$T/new/out"
     ln -s conf "$T/new/in"
     run -0 send
-    prints '* out: this relative link leaves* passwords: the group 33 has permissions*owner = USER:GROUP*in a mount' grep warning <<<"$output"
+    prints '* out: this relative link leaves* passwords: the local file gives access to the group 33*owner = USER:GROUP*in a mount' grep warning <<<"$output"
     [ ${#lines[@]} -eq 2 ]
     echo next | tee "$T/new/"{conf,passwords}
     run -0 send

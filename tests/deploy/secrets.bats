@@ -97,15 +97,15 @@ fleet()
 @test "secrets that are empty or wrong change nothing, and their original stays out of the tree" {
     cd "$T"
     before=$(newest)
-    fails 1 '*it is empty*' send_secrets ' ' --no-hosts
-    fails 1 '*it is empty*' send --no-hosts --secrets /dev/null
+    fails 1 '*the input is empty*' send_secrets ' ' --no-hosts
+    fails 1 '*the input is empty*' send --no-hosts --secrets /dev/null
     fails 1 '*--secrets:2: expected NAME = VALUE*' send_secrets 'a = 1\nsesame' --no-hosts
     fails 1 '*1 MiB*' send --no-hosts --secrets /dev/zero
     fails 1 '*missing: cannot read the secrets*' send --no-hosts --secrets missing
     fails 2 '*--exclude matches*' send_secrets 'a = 1' --exclude '.*'
     fails 2 '*does not take --secrets*' q deploy --at "$before" --secrets - /config/app
     touch new/.qsecrets
-    fails 1 '*.qsecrets: it is empty*' send --no-hosts
+    fails 1 '*.qsecrets: the input is empty*' send --no-hosts
     is_untouched "$before"
     echo 'a = sesame' >new/plain.ini
     run -0 send --no-hosts --secrets new/plain.ini
@@ -166,7 +166,7 @@ fleet()
     mv values web1.values # or the agent could report only the first line
     reports web1 '.edited and (.output | test("web1.values"))'
     run -0 send
-    matches "$output" '*web1 has new values in its own file*web1 has also installed new values*'
+    matches "$output" '*web1 has new values in its local*web1 has also installed new values*'
     [[ $output != *'has no value'* ]]
     reports web1 '.edited == false'
 }
@@ -183,7 +183,7 @@ fleet()
 @test "a deploy warns of a template that it stores under a plain name" {
     version conf.qtmpl '{{ host }}'
     run -0 q deploy --no-hosts "$T/new/conf.qtmpl" /config/conf
-    matches "$output" '*warning: *conf.qtmpl loses its name, so hosts install it unrendered*'
+    matches "$output" '*warning: *conf.qtmpl is a template, but*so hosts install it unrendered*'
     run -0 q deploy --no-hosts "$T/new/conf.qtmpl" /config/conf.qtmpl
     [[ $output != *warning* ]]
 }
@@ -252,7 +252,7 @@ fleet()
     version ssl/ca 1
     excluding() { send --no-hosts --modes --exclude '*.key' --exclude '*.txt' --exclude old/ "$@"; }
     before=$(newest)
-    fails 1 '*the private key in ssl/site.key*leaves alone*' excluding --public old/
+    fails 1 '*the private key in ssl/site.key*stays in the tree*' excluding --public old/
     fails 1 '*any private key in ssl/old*' excluding --public '*.key' --dry-run
     is_untouched "$before"
     excluding --public old/ --public '*.key'
@@ -376,7 +376,7 @@ JSON
 no object|["sesame"]
 no object|[1, 2]
 no object|"sesame=1"
-it is empty|{}
+the input is empty|{}
 must be a string|{"a": null}
 must be a string|{"a": ["sesame"]}
 must be a string|{"a": {"b": {"c": "sesame"}}}

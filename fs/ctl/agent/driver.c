@@ -160,10 +160,11 @@ static void take_earlier_values(struct driver *driver)
     } else if (driver->agent.event.result != AGENT_OK) {
         context_log(context, LOG_LEVEL_ERROR, "cannot roll back: %s", context_reason(context));
     }
-    context_log(context, LOG_LEVEL_WARN,
-                "warning: the rollback has failed with %s, so it takes values that this host has "
-                "run before; correct that file, and reload the agent",
-                context->options->rules.values_file);
+    context_log(
+        context, LOG_LEVEL_WARN,
+        "warning: the rollback has failed with the values in the file %s, so the next try takes "
+        "values that this host has run before; correct that file, and reload the agent",
+        context->options->rules.values_file);
     driver->files.proven.tried++;
 }
 

@@ -279,7 +279,9 @@ enum agent_result host_files_admit(struct host_files *files, const struct agent 
     /* A rollback must not replace the host's password by a default. */
     if (result == AGENT_OK && install->incoming.render.has_typo && proven->count != 0 &&
         !proven->is_file_proven) {
-        return context_fail(files->context, AGENT_FAILED, "%s has a mistyped name",
+        return context_fail(files->context, AGENT_FAILED,
+                            "%s sets a name that looks mistyped, so a template would get a default "
+                            "instead; correct the name, and reload the agent",
                             install->rules->values_file);
     }
     return result;

@@ -76,9 +76,9 @@ static void explain(const struct deploy *deploy, enum err err)
             ctl, argument, ERR_INVALID,
             "there is no deploy to abort; 'quorumctl deploy --at' rolls back a finished one");
     } else if (err == ERR_OLD_REPLICAS) {
-        (void)ctl_fail_because(
-            ctl, argument, err,
-            "the deploy is running; interrupt its process, or upgrade all replicas first");
+        (void)ctl_fail_because(ctl, argument, err,
+                               "the replicas are too old for --abort to stop a running deploy; "
+                               "press Ctrl-C where it runs");
     } else if (err == ERR_PINNED) {
         (void)ctl_fail_because(ctl, argument, err,
                                "hosts are pinned at, above or below this path; 'quorumctl rollout "

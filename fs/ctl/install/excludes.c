@@ -83,9 +83,8 @@ static bool check_pattern(const char *pattern, const char *copy, const char *pla
             return true;
         }
         (void)buffer_printf(problem,
-                            "'exclude = %s' matches no name, but '%s' does; write one line "
-                            "'exclude' for each pattern, without quotes or brackets around it, "
-                            "and '\\ ' for a space in a name",
+                            "'exclude = %s' matches nothing; did you mean '%s'? Write one unquoted "
+                            "pattern on each 'exclude' line, and a space as '\\ '",
                             pattern, word);
         return false;
     }

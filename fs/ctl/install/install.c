@@ -236,10 +236,11 @@ static bool note_closed_dirs(struct install *install, const struct manifest *pla
             manifest_add(&install->closing, dir, OWNED_BY_HOST) == NULL) {
             return fail_in_workdir(install);
         }
-        (void)buffer_printf(&install->notes,
-                            "warning: %s stays closed although the tree opens it, because it has "
-                            "files of this host; run chmod if all users may see them%c",
-                            dir, '\0');
+        (void)buffer_printf(
+            &install->notes,
+            "warning: %s stays closed: the tree's wider mode would expose this host's own files; "
+            "run chmod on the directory if all users may see them%c",
+            dir, '\0');
     }
     return true;
 }

@@ -100,7 +100,9 @@ static bool read_host_values(const char *name, struct host_values *out, struct b
 
     if (fd < 0 || fstat(fd, &status) != 0 ||
         (S_ISREG(status.st_mode) && !read_file(fd, &status, INI_BYTES_MAX, &out->bytes))) {
-        (void)is_ok(values_refuse(problem, name, 0, "%s; this host needs its file 'values'",
+        (void)is_ok(values_refuse(problem, name, 0,
+                                  "%s; the agent's setting 'values' names this file; create it or "
+                                  "make it readable, and reload the agent",
                                   strerror(errno)));
     } else if (!S_ISREG(status.st_mode)) {
         (void)refuse(problem, name, TEMPLATE_NOT_REGULAR);
@@ -185,10 +187,11 @@ static void warn_of_host_file(const struct work *work)
         return;
     }
     if (!render->host_values.is_secret) {
-        (void)buffer_printf(render->notes,
-                            "warning: all users can read %s, so its values are not masked, and "
-                            "their results are not closed; if it has a secret, run chmod 600%c",
-                            render->values_file, '\0');
+        (void)buffer_printf(
+            render->notes,
+            "warning: %s is readable by all users, so its values appear in logs and rendered files "
+            "are not made private; if it holds a secret, run chmod 600%c",
+            render->values_file, '\0');
     }
     for (size_t i = 0; i < work->values.sections.count && count < SECTIONS_SHOWN; i++) {
         const struct values_section *section = &work->values.sections.items[i];
@@ -391,8 +394,8 @@ static enum walk_step list_template(void *arg, const char *path, const struct st
     if (files_parent_len(path) != 0 && strcmp(files_name(path), VALUES_NAME) == 0 &&
         !subtree_patterns_cover(render->excludes, path, /* is_dir */ false)) {
         (void)buffer_printf(render->notes,
-                            "warning: %s is an ordinary file; only the " VALUES_NAME
-                            " at the top of 'path' gives values%c",
+                            "warning: %s is installed like any other file, and its values are "
+                            "ignored; move them into the " VALUES_NAME " at the top of 'path'%c",
                             path + 1, '\0');
     }
     if (files_parent_len(path) != 0 && secrets_is_path(path) && !S_ISDIR(status->st_mode)) {

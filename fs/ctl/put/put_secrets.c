@@ -205,11 +205,12 @@ static bool check_uncovered(struct search *search, const struct subtree_node *no
         return false;
     }
     if (may_have_key) {
-        (void)ctl_fail_because(plan->current->ctl, plan->wanted->top, ERR_INVALID,
-                               "all users could read %s private key in %s, which the deploy leaves "
-                               "alone while it opens a directory above; close one of the two, or "
-                               "give --public PATTERN if that is meant; nothing was changed",
-                               is_dir ? "any" : "the", ctl_quote(node->path + 1));
+        (void)ctl_fail_because(
+            plan->current->ctl, plan->wanted->top, ERR_INVALID,
+            "all users could read %s private key in %s, which stays in the tree while this deploy "
+            "widens the mode of a directory above it; run chmod o-rwx on that local directory or, "
+            "in a mount, on the named path, or allow it with --public PATTERN; nothing was changed",
+            is_dir ? "any" : "the", ctl_quote(node->path + 1));
     }
     return !may_have_key;
 }

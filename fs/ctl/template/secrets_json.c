@@ -41,7 +41,7 @@ static const char *explain(const json_error_t *error)
     if (code == json_error_invalid_utf8) {
         return "this is not UTF-8; save the file in that encoding";
     }
-    return "this is not valid JSON; has the command failed that should write it?";
+    return "this is not valid JSON; did the command that produces it fail?";
 }
 
 /* Copies valid JSON, with quotes around each number. The library would turn 1.10 into 1.1, and round a long PIN. */

@@ -15,9 +15,9 @@
 #include "fs/ctl/template/values.h"
 
 /* A command that decrypts the secrets prints nothing if it fails. */
-#define SECRETS_ARE_EMPTY                                                                      \
-    "it is empty; has the command failed that should write it? To remove all secrets, give a " \
-    "comment"
+#define SECRETS_ARE_EMPTY                                                                          \
+    "the input is empty; did the command that produces it fail? To remove all secrets, pass only " \
+    "the line '# none'"
 
 /* True if the bytes are JSON of any kind, or begin like an object. */
 bool secrets_are_json(const struct buffer *bytes);

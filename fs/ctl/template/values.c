@@ -204,15 +204,17 @@ static enum err check_assignment(const struct parser *parser)
                       VALUES_NAME_BYTES_MAX);
     }
     if (is_padding && line->value[0] != '\0' && may_be_secret(parser)) {
-        return REFUSE(parser, "this seems to be a secret without a name, or the end of one; write "
-                              "NAME = 'VALUE', and quote a value that has only '='");
+        return REFUSE(parser,
+                      "this line ends in '=', like a secret without a name or the last line of "
+                      "one; write NAME = 'VALUE' with the whole value in the quotes");
     }
     if (line->value[0] != '\0' || line->is_quoted) {
         return ERR_OK;
     }
     if (may_be_secret(parser)) {
-        return REFUSE(parser,
-                      "this line has no value; quote an empty one, or one that spans lines");
+        return REFUSE(
+            parser,
+            "missing value; write NAME = \"\" for an empty one, and quote values of several lines");
     }
     return REFUSE(parser, "'%s' has no value; quote an empty one, or one that begins with # or ;",
                   line->key);

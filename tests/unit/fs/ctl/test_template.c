@@ -173,7 +173,7 @@ TEST(a_mistake_in_the_values_names_its_line_and_no_value)
                    "t:1: 'memroy' has no value for this host (did you mean 'memory'?)");
     expect_problem("[db1]\na = #hunter2", NULL, "", "shared:2: 'a' has no value");
     expect_problem("", "a =", "", "own:1: 'a' has no value");
-    expect_problem("", "a = x\nhunter2=", "", "own:2: this line has no value");
+    expect_problem("", "a = x\nhunter2=", "", "own:2: missing value");
     expect_problem("", "a = x\npassword=", "", "own:2: 'password' has no value");
     expect_problem("", "a = \"hunter2", "", "own:1: expected NAME = VALUE");
     expect_problem("", "a = 'hunter2'x", "", "own:1: expected NAME = VALUE");
@@ -183,22 +183,19 @@ TEST(a_mistake_in_the_values_names_its_line_and_no_value)
 
 TEST(no_problem_shows_a_secret_that_looks_like_a_name_without_a_value)
 {
-    expect_problem("", "hunter2=", "", "own:1: this line has no value");
-    expect_problem("", "hunter2= \r\n", "", "own:1: this line has no value");
-    expect_problem("", "a = 'x'\nhunter2=", "", "own:2: this line has no value");
-    expect_problem("", "a = AAAAAAAAAAAAAAAAAA\n\nhunter2AA=", "", "own:3: this line has no value");
+    expect_problem("", "hunter2=", "", "own:1: missing value");
+    expect_problem("", "hunter2= \r\n", "", "own:1: missing value");
+    expect_problem("", "a = 'x'\nhunter2=", "", "own:2: missing value");
+    expect_problem("", "a = AAAAAAAAAAAAAAAAAA\n\nhunter2AA=", "", "own:3: missing value");
 }
 
 TEST(the_padded_end_of_a_secret_is_no_name)
 {
-    expect_problem("", "hunter2AAA==", "", "own:1: this seems to be a secret");
-    expect_problem("", "hunter2AAA======", "", "own:1: this seems to be a secret");
-    expect_problem("", "a = AAAAAAAAAAAAAAAA\\\nhunter2AAA==", "",
-                   "own:2: this seems to be a secret");
-    expect_problem("", "a = AAAAAAAAAAAAAAAA\n\nhunter2AAA==", "",
-                   "own:3: this seems to be a secret");
-    expect_problem("", "a = AAAAAAAAAAAAAAAAA\\\nhunter2AA==", "",
-                   "own:2: this seems to be a secret");
+    expect_problem("", "hunter2AAA==", "", "own:1: this line ends in '='");
+    expect_problem("", "hunter2AAA======", "", "own:1: this line ends in '='");
+    expect_problem("", "a = AAAAAAAAAAAAAAAA\\\nhunter2AAA==", "", "own:2: this line ends in '='");
+    expect_problem("", "a = AAAAAAAAAAAAAAAA\n\nhunter2AAA==", "", "own:3: this line ends in '='");
+    expect_problem("", "a = AAAAAAAAAAAAAAAAA\\\nhunter2AA==", "", "own:2: this line ends in '='");
     expect_result("db1", "a==", "b = =\nc='='\nd=QQ==", "{{a}} {{b}} {{c}} {{d}}", "= = = QQ==");
 }
 

@@ -148,8 +148,7 @@ TEST(ids_are_read_with_commas_between_them)
     assert_string_equal(read_ids("0"), "'0': is not the id of a server");
     assert_string_equal(read_ids("1,,2"), "'': is not the id of a server");
     assert_string_equal(read_ids("1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17"),
-                        "'17': too long, or too many ids for one ensemble");
-    assert_string_equal(
-        read_ids("1234567890123456789012345678901234567890"),
-        "'1234567890123456789012345678901': too long, or too many ids for one ensemble");
+                        "'17': more than 16 ids");
+    assert_string_equal(read_ids("1234567890123456789012345678901234567890"),
+                        "'1234567890123456789012345678901': the id is too long");
 }
