@@ -81,6 +81,19 @@ note_history()
     note import --dry-run --files "$T/exported" / /imported
 }
 
+# The host of the second batch refuses, which stops the deploy.
+note_batches()
+{
+    local second
+    note deploy:batch-plan --dry-run --batch 1 "$T/new" /config/app
+    second=$(jq -r '.hosts[] | select(.batch == 2).host' <<<"$output")
+    echo "not-$second" >"$T/new/conf"
+    STATUS=3 note deploy:stopped -m note --batch 1 "$T/new" /config/app
+    note log:stopped /config/app
+    q deploy --abort /config/app
+    q rollout wait -w 60 /config/app
+}
+
 note_deploys()
 {
     two_hosts
@@ -94,6 +107,7 @@ note_deploys()
     q rollout wait -w 60 /config/app
     note rollout:status status /config/app
     note log:deploys /config/app
+    note_batches
     note rollout:only only web1 /config/app
     q set /config/app/conf bad
     STATUS=3 note rollout:refused wait -w 60 /config/app
