@@ -15,7 +15,7 @@ start()
 {
     umask 022
     REPLICAS='' start_ensemble "${1:-1}"
-    cp "$QUORUMFS_BIN/quorumctl" "$BATS_TEST_DIRNAME"/{callers,keyless}.py "$T" # The users may be unable to reach the sources.
+    cp "$QUORUMFS_BIN/quorumctl" "$BATS_TEST_DIRNAME"/{../mount/callers,keyless}.py "$T" # The users may be unable to reach the sources.
     wait_for 20 ctl 1 history --create /team
     ctl 1 key add a --output "$T/a.key"
     SERVER=127.0.0.1:${CLIENT_PORTS[1]}
