@@ -138,8 +138,9 @@ serves_all()
     gives '[.hosts[].host] == ["hung"] and .paths[0].pin.deployer != null' ctl 1 --json rollout status --long /returning
 }
 
-@test "a data folder of feature level 21 is served with a pin that holds a host, and with the cause of that stop" {
+@test "a data folder of feature level 21 is served with a pin that holds a host, the cause of that stop, and a record of once" {
     serves_all 21
+    ctl 1 once --check 3650d /nightly.runs
     gives '.paths[0].pin | .batch == 1 and .abandoned' ctl 1 --json rollout status /batches
     prints '*note: second*stopped: the check failed on stays in stage 2/2, batch 2' ctl 1 log /batches
     for name in moved stays; do

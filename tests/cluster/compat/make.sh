@@ -170,6 +170,7 @@ ctl 1 rollout only 'web1,db?' /past >/dev/null
 deploy_secrets >/dev/null
 refuse_change >/dev/null
 stop_batches >/dev/null
+ctl 1 once /nightly.runs -- true
 begin_rollback >/dev/null
 change_files
 sync "$T/a"
