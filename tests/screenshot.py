@@ -63,7 +63,7 @@ def main(file: str) -> None:
         page.text('#deploys', r'baking, .* left\s+2 applied, 6 held back')
         page.text('#state', 'the replicas work')
         page.call('Emulation.setScrollbarsHidden', hidden=True)
-        page.screenshot(file, 1000, height=580)
+        page.screenshot(file, 1280, height=640)
 
 
 if __name__ == '__main__':
