@@ -62,7 +62,9 @@ end_outage_with_late_grant()
     hold_lock 2
     in_background flock "$B/lock" true
     killed=$!
-    in_background flock -w 5 "$B/lock" true
+    wait_for 20 has_waiters 1
+    limit_s=$((5 * ${SLOWNESS:-1})) # The outage must begin within it.
+    in_background flock -w "$limit_s" "$B/lock" true
     timed=$!
     wait_for 20 has_waiters 2
     kill_replica 2
@@ -71,7 +73,7 @@ end_outage_with_late_grant()
     exits_with 137 "$killed"
     took_at_most 2000
     exits_with 1 "$timed"
-    took_at_most 7000
+    took_at_most $((limit_s * 1000 + 2000))
     start_replica 2 # Otherwise the teardown waits for the unlock.
 }
 
@@ -113,6 +115,38 @@ end_outage_with_late_grant()
     kill "${waiters[@]:2:2}"
     flock -w 20 "$A/lock" true
     wait_for 20 run_script outage.py is_range_free "$A/lock"
+}
+
+# dies_and_leaves_no_range PID
+dies_and_leaves_no_range()
+{
+    start_timer
+    kill -9 "$1"
+    exits_with 137 "$1"
+    took_at_most 2000
+    end_outage_with_late_grant 0
+    wait_for 20 run_script outage.py is_range_free "$A/lock"
+}
+
+@test "kill ends a waiter that has asked again in an outage" {
+    hold_lock 1
+    start_script lock lockf "$B/lock" again
+    waiter=$!
+    wait_for 20 has_waiters 1
+    kill_replica 1
+    kill -USR1 "$waiter"
+    wait_for 20 test -e "$T/lockf.again.left"
+    wait_for 20 is_blocked "$waiter"
+    dies_and_leaves_no_range "$waiter"
+}
+
+@test "kill ends a waiter that has unlocked its earlier range before an outage" {
+    hold_lock 1
+    start_script relock "$B/lock"
+    waiter=$!
+    wait_for 20 has_waiters 1
+    kill_replica 1
+    dies_and_leaves_no_range "$waiter"
 }
 
 @test "a signal in an outage does not cost a waiter the range that it holds" {

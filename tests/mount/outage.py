@@ -44,6 +44,14 @@ def widen(path):
     fcntl.lockf(fd, fcntl.LOCK_EX)
 
 
+def relock(path):
+    """Has unlocked byte 1 again, and waits for the whole file."""
+    fd = os.open(path, os.O_RDWR)
+    fcntl.lockf(fd, fcntl.LOCK_EX, 1, 1)
+    fcntl.lockf(fd, fcntl.LOCK_UN, 1, 1)
+    fcntl.lockf(fd, fcntl.LOCK_EX)
+
+
 def is_range_free(path):
     sys.exit(error_of(fcntl.lockf, os.open(path, os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB))
 

@@ -259,6 +259,12 @@ static void lose(struct task *task)
     }
 }
 
+/* A note stays granted when its ranges are unlocked one by one. A job that is being stopped keeps its claim and its lock. */
+static bool is_relied_on(const struct release *noted)
+{
+    return noted->state == OWNER_GRANTED && (noted->held.count != 0 || noted->claim.slot != 0);
+}
+
 /* True if the unlock that undoes a late grant could also release a lock on which a program relies. */
 static bool undoing_may_harm(const struct lock_task *lock)
 {
@@ -276,12 +282,13 @@ static bool undoing_may_harm(const struct lock_task *lock)
     DL_FOREACH2(lock->task.inode->handles, handle, next)
     {
         const struct release *noted = owner_find(handle, lock->wanted.space, lock->wanted.owner);
-        if (noted != NULL && noted->state == OWNER_GRANTED &&
-            (!has_unlocked || noted->fence != 0)) {
+        if (noted != NULL && is_relied_on(noted) && (!has_unlocked || noted->fence != 0)) {
             return true;
         }
     }
-    return false;
+    /* Another thread's unlock may still wait for the owner's writes. */
+    return release_is_in_flight(lock->task.mount, lock->task.inode, lock->wanted.space,
+                                lock->wanted.owner);
 }
 
 /* Gives an interrupted waiter EINTR without the ensemble's answer, so that `flock -w` and kill(1) work in an outage. */
@@ -293,12 +300,19 @@ static void leave(struct task *task)
     if (task_is_replying(task) || expects_answer || undoing_may_harm(lock)) {
         return;
     }
+    /* With a note, the close would wait for an unlock. */
     const struct release *noted = note_of(lock);
+    struct release *earlier = NULL;
     if (noted != NULL && noted->state == OWNER_REQUESTED) {
-        drop_note(lock); /* Otherwise the close would wait for an unlock. */
+        drop_note(lock);
+    } else if (noted != NULL && !is_relied_on(noted)) {
+        earlier = owner_take(task->handle, lock->wanted.space, lock->wanted.owner);
     }
     lock->has_left = true;
     task_abandon(task, ERR_CANCELED);
+    if (earlier != NULL) {
+        release_begin(earlier, RELEASE_AT_ONCE); /* It may cover an unknown outcome. */
+    }
 }
 
 void lock_granted(struct mount *mount, const Wire__Event *event)
@@ -399,13 +413,13 @@ static void ask(struct task *task)
 /* ---- explicit unlocks ---- */
 
 /* True if the same owner has another lock request in progress. That request might have been granted after the
- * unlock. */
+ * unlock. A waiter that has left does not count, because it undoes its own grant. */
 static bool is_requested_again(const struct lock_task *lock)
 {
     const struct lock_task *other = NULL;
     DL_FOREACH2(lock->task.mount->locks->tasks, other, next)
     {
-        if (is_of_same_owner(other, lock) &&
+        if (is_of_same_owner(other, lock) && !other->has_left &&
             other->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE) {
             return true;
         }
