@@ -163,6 +163,22 @@ dies_and_leaves_no_range()
     run -11 run_script outage.py is_range_free "$A/lock"
 }
 
+@test "a grant that arrives after timeo does not cost a waiter the range that it holds" {
+    JOINED=session_timeout=60,timeo=5 hold_lock 1
+    start_script widen "$B/lock"
+    waiter=$!
+    wait_for 20 has_waiters 1
+    kill_replica 1
+    kill -USR1 "$waiter"
+    wait_for 20 test -e "$T/interrupted"
+    end_outage_with_late_grant 0
+    wait_for 20 mkdir "$B/later"
+    mkdir "$B/after_any_unlock"
+    run -11 run_script outage.py is_range_free "$A/lock"
+    kill "$waiter"
+    wait_for 20 run_script outage.py is_range_free "$A/lock"
+}
+
 @test "signals make quorumctl lock give up a release that nobody answers" {
     start_ensemble 1
     # shellcheck disable=SC2016

@@ -192,13 +192,32 @@ static void reply_granted(struct task *task)
     }
 }
 
+/* True if the owner has been told that it holds some of these bytes. */
+static bool holds_part_of(const struct inode *inode, const struct lock_wanted *range)
+{
+    const struct handle *handle = NULL;
+
+    if (range->space != WIRE__LOCK_SPACE__LOCK_SPACE_RANGE) {
+        return false;
+    }
+    DL_FOREACH2(inode->handles, handle, next)
+    {
+        const struct release *noted = owner_find(handle, range->space, range->owner);
+        if (noted != NULL && range_set_overlaps(&noted->held, range->start, range->end)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Releases a lock that was granted after the task had been answered with an error. The owner keeps its other locks. If it
- * still has one through a dead handle, the unlock could release that too, so the close releases both. */
+ * still has one in this range or through a dead handle, the unlock could release that too, so the close releases both. */
 static void unlock_lost(struct task *task)
 {
     struct release *release = task->release;
     task->release = NULL;
-    if (owner_has_dead_lock(task->inode, release->lock.space, release->lock.owner)) {
+    if (owner_has_dead_lock(task->inode, release->lock.space, release->lock.owner) ||
+        holds_part_of(task->inode, &release->lock)) {
         release_free(release);
     } else {
         release_begin(release, RELEASE_AT_ONCE);

@@ -36,3 +36,13 @@ void range_set_remove(struct range_set *set, uint64_t start, uint64_t end)
         }
     }
 }
+
+bool range_set_overlaps(const struct range_set *set, uint64_t start, uint64_t end)
+{
+    for (uint32_t i = 0; i < set->count; i++) {
+        if (set->ranges[i].start <= end && start <= set->ranges[i].end) {
+            return true;
+        }
+    }
+    return false;
+}

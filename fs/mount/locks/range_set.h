@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Few programs hold more separate ranges. With more, the set also covers bytes between them, so it errs towards "held". */
@@ -20,3 +21,4 @@ struct range_set {
 
 void range_set_add(struct range_set *set, uint64_t start, uint64_t end);
 void range_set_remove(struct range_set *set, uint64_t start, uint64_t end);
+bool range_set_overlaps(const struct range_set *set, uint64_t start, uint64_t end);
