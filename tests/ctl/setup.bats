@@ -129,3 +129,13 @@ load ../lib/fresh_hosts
     on_host 3 sh -c 'kill -KILL "$(pidof quorumd)"'
     wait_for 60 gives '.health.state == "works"' on_host 1 quorumctl --json status
 }
+
+@test "setup leaves port 8080 to a service that has it" {
+    in_background nsenter --net="/run/netns/$NETNS-1" python3 -c \
+        "import signal, socket; s = socket.create_server(('', 8080)); open('$T/taken', 'w'); signal.pause()"
+    wait_for 10 test -e "$T/taken"
+    fails 0 '*another program has port 8080*' on_host 1 quorumctl setup 127.0.0.1
+    on_host 1 grep -x 'http = none' /etc/quorumfs/quorumd.conf
+    on_host 2 quorumctl setup 127.0.0.1
+    not on_host 2 grep http /etc/quorumfs/quorumd.conf
+}

@@ -22,6 +22,8 @@
 #include "fs/ctl/admin/program.h"
 #include "fs/ctl/admin/setup.h"
 
+#define HTTP_PORT 8080u /* quorumd's default */
+
 #define DIR           "/etc/quorumfs"
 #define CONFIGURATION "/etc/quorumfs/quorumd.conf"
 #define KEY_FILE      "/etc/quorumfs/peer.key"
@@ -295,6 +297,22 @@ static enum err put_addresses(const struct setup *setup, struct buffer *to)
                          (unsigned)own->port);
 }
 
+static bool is_http_port_taken(void)
+{
+    const int on = 1;
+    const struct sockaddr_in address = {.sin_family = AF_INET,
+                                        .sin_port = htons(HTTP_PORT),
+                                        .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    if (fd < 0) {
+        return false;
+    }
+    (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    return disk_close(fd, bind(fd, (const struct sockaddr *)&address, sizeof address)) != 0 &&
+           errno == EADDRINUSE;
+}
+
 static bool write_configuration(const struct setup *setup)
 {
     bool is_small = setup->small == &setup->hosts[setup->own];
@@ -309,6 +327,13 @@ static bool write_configuration(const struct setup *setup)
 
     if (err == ERR_OK) {
         err = put_addresses(setup, &text);
+    }
+    /* The replica starts early at a boot, and would take the port from its service. */
+    if (err == ERR_OK && is_http_port_taken()) {
+        message_warn("another program has port %u, so this replica gets no status page and no "
+                     "metrics; give 'http' a free port in " CONFIGURATION,
+                     HTTP_PORT);
+        err = buffer_printf(&text, "http = none\n");
     }
     if (err == ERR_OK && setup->small != NULL) {
         err =
