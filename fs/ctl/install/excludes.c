@@ -84,7 +84,7 @@ static bool check_pattern(const char *pattern, const char *copy, const char *pla
         }
         (void)buffer_printf(problem,
                             "'exclude = %s' matches nothing; did you mean '%s'? Write one unquoted "
-                            "pattern on each 'exclude' line, and a space as '\\ '",
+                            "pattern on each 'exclude' line, and a backslash before each space",
                             pattern, word);
         return false;
     }
