@@ -143,7 +143,8 @@ now() { sync "$A" && ctl 1 sync; }
     start 2
     user --mount "$A" status
     kill -STOP "${MOUNT_PIDS[a]}"
-    run user --timeout 1 --mount "$A" status
+    # The leak check would wait for the thread that the frozen mount holds.
+    ASAN_OPTIONS=detect_leaks=0 run user --timeout 1 --mount "$A" status
     kill -CONT "${MOUNT_PIDS[a]}"
     [[ $status == 1 && $output == *'its program does not answer'* ]]
     kill_replica 2
