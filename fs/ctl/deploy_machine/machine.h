@@ -78,7 +78,7 @@ enum machine_state {
     MACHINE_ENDED,
 };
 
-/* What an earlier deploy with batches has left. */
+/* The state that an earlier deploy with batches has left. */
 enum machine_leftover {
     LEFTOVER_NONE,
     LEFTOVER_PIN,         /* no host is ahead of that pin, so the first batch can be rolled back */
