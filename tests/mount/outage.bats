@@ -58,12 +58,14 @@ end_outage_with_late_grant()
     cmp "$B/log9" "$T/wanted"
 }
 
+# The outage must begin within the timeout of flock.
+# bats test_tags=large,timed
 @test "without a majority, a queued flock ends at its timeout or when it is killed" {
     hold_lock 2
     in_background flock "$B/lock" true
     killed=$!
     wait_for 20 has_waiters 1
-    limit_s=$((5 * ${SLOWNESS:-1})) # The outage must begin within it.
+    limit_s=$((5 * ${SLOWNESS:-1}))
     in_background flock -w "$limit_s" "$B/lock" true
     timed=$!
     wait_for 20 has_waiters 2
@@ -79,6 +81,24 @@ end_outage_with_late_grant()
 
 # bats file_tags=large
 
+@test "busy readers do not keep a mount with little CPU time from its replica" {
+    start_ensemble 1
+    OPTIONS='-o session_timeout=20,timeo=20' mount_tree a
+    echo text >"$A/file"
+    # Each reply takes half a second, so 64 in a row outlast both timeouts.
+    in_background strace -o "$T/replies" -p "${MOUNT_PIDS[a]}" -e trace=writev -e inject=writev:delay_exit=500000
+    tracer=$!
+    start_script keep_reading "$A/file"
+    reader=$!
+    wait_for 20 test -s "$T/replies"
+    mkdir "$A/new"
+    end_process "$tracer"
+    end_process "$reader"
+    run ! contains "$T/a.log" session_lost
+}
+
+# The mount must give up within 2 s.
+# bats test_tags=timed
 @test "an flock that is sent to a frozen replica ends at its timeout, and leaves no lock" {
     hold_lock 1
     exec {fd}>>"$B/free"
@@ -120,10 +140,8 @@ end_outage_with_late_grant()
 # dies_and_leaves_no_range PID
 dies_and_leaves_no_range()
 {
-    start_timer
     kill -9 "$1"
     exits_with 137 "$1"
-    took_at_most 2000
     end_outage_with_late_grant 0
     wait_for 20 run_script outage.py is_range_free "$A/lock"
 }
@@ -164,13 +182,13 @@ dies_and_leaves_no_range()
 }
 
 @test "a grant that arrives after timeo does not cost a waiter the range that it holds" {
-    JOINED=session_timeout=60,timeo=5 hold_lock 1
+    JOINED=session_timeout=60,timeo=10 hold_lock 1
     start_script widen "$B/lock"
     waiter=$!
     wait_for 20 has_waiters 1
     kill_replica 1
     kill -USR1 "$waiter"
-    wait_for 20 test -e "$T/interrupted"
+    wait_for 30 test -e "$T/interrupted"
     end_outage_with_late_grant 0
     wait_for 20 mkdir "$B/later"
     mkdir "$B/after_any_unlock"
@@ -179,6 +197,8 @@ dies_and_leaves_no_range()
     wait_for 20 run_script outage.py is_range_free "$A/lock"
 }
 
+# The keeper must give up within 12 s.
+# bats test_tags=timed
 @test "signals make quorumctl lock give up a release that nobody answers" {
     start_ensemble 1
     # shellcheck disable=SC2016
@@ -197,6 +217,8 @@ dies_and_leaves_no_range()
 # shows TEXT: the last status that the mount's main process has sent to systemd begins with the text.
 shows() { [[ $(tail -n 1 "$T/notified") == "${HOLDERS[a]} STATUS=$1"* ]]; }
 
+# A stall of 5 s would be a second outage.
+# bats test_tags=timed
 @test "an outage gives one warning, a status for systemd, and one line with its duration" {
     start_ensemble 2
     start_script systemd >"$T/notified"

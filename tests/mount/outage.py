@@ -56,6 +56,11 @@ def is_range_free(path):
     sys.exit(error_of(fcntl.lockf, os.open(path, os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB))
 
 
+def keep_reading(path):
+    while True:
+        os.close(os.open(path, os.O_RDONLY))
+
+
 def systemd():
     """Prints each notification after its sender's pid."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listener:
