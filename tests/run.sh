@@ -26,7 +26,8 @@
 #
 # The kind `name_cache` repeats some mount tests with NAME_CACHE=1, as `FILE+name_cache`, and with NO_NAME_CACHE=1.
 #
-# The kind `kernel` runs some mount tests on Debian 12's kernel.
+# The kind `kernel` runs some mount tests on Debian 12's kernel. It runs with the timed tests, because all its programs
+# share the CPU time of one process, and are ten times slower even then.
 #
 # The kind `mixed` is not part of `make check`, because it needs a second build (tests/mixed/ensemble.bats).
 #
@@ -48,7 +49,7 @@ export TIER
 export QUORUMFS_HOST_CONF=/nonexistent
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # Long tests mostly wait, about three quarters of their time.
 # These files start first, so that no long one runs alone at the end. The others follow by their size.
-longest='tests/rights kernel/debian packaging/packages packaging/containers tidy clients/troubles clients/differential clients/import clients/words
+longest='tests/rights packaging/packages packaging/containers tidy clients/troubles clients/differential clients/import clients/words
     clients/kazoo packaging/boot packaging/units cluster/page mount/posix mount/recipes mount/programs. promises/ cluster/turns
     cluster/network cluster/freeze cluster/faults cluster/slow. clients/pipeline sim/sim'
 
@@ -339,8 +340,9 @@ for kind in $kinds; do
 done
 # shellcheck disable=SC2086 # words are wanted
 { files_of_all $short; files_of_all $long; } >"$results/files"
-grep -v '+timed$' "$results/files" | run_files "$jobs"
-grep '+timed$' "$results/files" | run_files 1
+runs_alone='[+]timed$|^tests/kernel/'
+grep -vE "$runs_alone" "$results/files" | run_files "$jobs"
+grep -E "$runs_alone" "$results/files" | run_files 1
 
 # A test file that produced no count has failed too, for example because the disk was full.
 lost=$(($(wc -l <"$results/files") - $(find "$results" -name '*.count' | wc -l)))
