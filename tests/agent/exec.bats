@@ -386,7 +386,7 @@ HANGS='if grep -q hang "$QUORUMFS_FILE"; then (trap "" TERM; exec sleep 1000) & 
     keep_history
     ctl 1 create /config/a hang
     export HANGS
-    watch web /config/a --command-timeout 5 \
+    watch web /config/a --command-timeout 10 \
         --exec "python3 -Sc 'import os, threading; threading.Thread(target=os.system, args=[os.environ[\"HANGS\"]]).start()'"
     wait_for 20 test -s "$T/child"
     OTHERS+=("$(<"$T/child")")

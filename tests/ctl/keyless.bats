@@ -141,7 +141,7 @@ now() { sync "$A" && ctl 1 sync; }
 
 @test "status names no address, and says why the mount does not work" {
     start 2
-    user --mount "$A" status
+    wait_for 30 user --mount "$A" status
     kill -STOP "${MOUNT_PIDS[a]}"
     # The leak check would wait for the thread that the frozen mount holds.
     ASAN_OPTIONS=detect_leaks=0 run user --timeout 1 --mount "$A" status

@@ -37,8 +37,9 @@ begin_rollback()
 
 @test "a further signal sends the rest back at once" {
     begin_rollback
+    sleep 1.1 # duration: signals within a second count as one
     kill -TERM "$DEPLOY"
-    ends_with 143 v2 '*Rolled back*'
+    ends_with 143 v2 '*It is unknown whether all hosts have rolled back*'
     wait_for 20 installed web1 v1 v2 v1
     is_unpinned
 }

@@ -265,6 +265,8 @@ become_guest()
     has "$T/ran" ran
 }
 
+# quorumctl must look at the mounts within 4 s.
+# bats test_tags=timed
 @test "a retry whose mount has got a longer session fails aloud" {
     start_job --retries 1 "$A/job"
     in_background "${ONCE[@]}" --retries 1 "$B/job" -- true 2>"$T/retry"

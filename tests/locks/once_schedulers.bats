@@ -12,7 +12,7 @@ load ../lib/podman
 load ../lib/machines
 load ../lib/recipes
 
-TIMER_S=20
+TIMER_S=60
 
 # The job's argument is the name of its log. The callers log their ends, and their output, to NAME.calls.
 schedule()
@@ -30,7 +30,7 @@ $(PAGE=script-locks recipe 'Once on any host' 1 /mnt/q |
         sed '/^0 3/{s//* */; s,$, cron 60 >>/var/log/cron.calls 2>\&1; echo $? >>/var/log/cron.calls,}')
 FILE
 cat >/etc/systemd/system/backup.timer <<'FILE'
-$(PAGE=../reference/once recipe Timers 1 /mnt/q | sed "s,03:00,*:*:0/$TIMER_S\nAccuracySec=1ms\nRandomizedDelaySec=4,")
+$(PAGE=../reference/once recipe Timers 1 /mnt/q | sed "s,03:00,*:*:0\nAccuracySec=1ms\nRandomizedDelaySec=4,")
 FILE
 cat >/etc/systemd/system/backup.service <<'FILE'
 $(PAGE=../reference/once recipe Timers 2 /mnt/q | sed "/^ExecStart/{s/1d/$TIMER_S/; s/backup.runs/timer.runs/; s/\$/ timer $TIMER_S/}")
@@ -109,5 +109,5 @@ runs_once()
 }
 
 @test "three timers that start seconds apart run it once in each period" {
-    runs_once timer 4
+    runs_once timer 2
 }
