@@ -3,8 +3,8 @@
 #
 # The packages of this build replace those of the last release, by the steps of the manual; a stage of `make soak`.
 # Machines 1 to 3 have a replica and a mount, and 4 has only a mount, with a key and a mirror, and a watch. All of them
-# keep writing. Meanwhile a job holds a lock, and the last release's deploy of a template bakes. Machine 5 has a script with a
-# mkdir lock under stop_jobs. Before that, all machines try the new packages, and go back.
+# keep writing. Meanwhile a job holds a lock, and the last release's deploy of a template with a secret bakes. Machine 5 has a script
+# with a mkdir lock under stop_jobs. Before that, all machines try the new packages, and go back.
 #
 # OLD_DEBS and NEW_DEBS name directories with existing packages.
 
@@ -124,9 +124,9 @@ systemctl enable --now quorumfs-watch@baked
 quorumctl --mount /mnt/q rollout wait --hosts 1 -w 120 /config/baked
 mkdir /root/baked
 echo '{{ word }} {{ secret }}' >/root/baked/conf.qtmpl
-echo 'word = new' >/root/baked/.qvalues
+echo 'word = new' >/root/secrets
 systemd-run --unit job quorumctl --mount /mnt/q lock /held -- sleep 1000
-systemd-run --unit bake sh -c 'quorumctl --mount /mnt/q deploy --bake 4m /root/baked /config/baked >/root/said 2>&1; echo $? >/root/baked.status'
+systemd-run --unit bake sh -c 'quorumctl --mount /mnt/q deploy --bake 4m --secrets /root/secrets /root/baked /config/baked >/root/said 2>&1; echo $? >/root/baked.status'
 SCRIPT
     wait_for 120 at 4 test -e /etc/baked/conf
 }
@@ -139,7 +139,7 @@ lock_and_bake_have_lasted()
     at 4 systemctl is-active job
     at 4 systemctl restart quorumfs-watch@baked
     at 1 quorumctl rollout wait --hosts 1 -w 60 /config/baked
-    at 4 sh -ec 'echo "word = secret" | quorumctl --mount /mnt/q deploy -w 60 --secrets - /root/baked /config/baked'
+    at 4 sh -ec 'echo "word = secret" | quorumctl --mount /mnt/q deploy -w 60 --batch 1 --secrets - /root/baked /config/baked'
     prints 'secret own' at 4 cat /etc/baked/conf
 }
 
@@ -245,6 +245,7 @@ try_and_go_back()
     at 4 systemctl restart quorumfs-watch@app
     a_deploy_arrives
     at 1 sh -ec 'cat >/mnt/q/large' <"$T/large"
+    prints ran at 4 quorumctl once /mnt/q/job.runs -- echo ran
 
     install_packages 4 "$OLD_DEBS"
     at 4 systemctl restart quorumfs@q quorumfs-watch@app
@@ -260,6 +261,7 @@ try_and_go_back()
     all_have_mounted
     a_deploy_arrives
     at 4 cat /mnt/q/large | cmp - "$T/large"
+    prints ran at 4 sh /usr/share/doc/quorumfs/examples/cron-once.sh /mnt/q/job.minute echo ran
 }
 
 is_healthy() { at "$1" quorumctl --json status | jq -en 'input.health.state == "works"'; }
@@ -317,6 +319,7 @@ has_everything()
     done
     lock_and_bake_have_lasted
     script_has_lasted
+    at 1 quorumctl once --check 1d /mnt/q/job.runs
     for i in "${MACHINES[@]}"; do
         has_everything "$i"
         at "$i" journalctl -t quorumd -t quorumfs >"$T/journal"
