@@ -202,6 +202,19 @@ To go back*deploy --abort /config/app*" deploy "not-$THIRD" --batch 30% -m "it's
     is_unpinned
 }
 
+# bats test_tags=large
+@test "an agent that starts in its batch does not repeat a bad version beside the later batches" {
+    three_hosts
+    end_process "${AGENTS[$FIRST]}"
+    stall "$SECOND" v2 --batch 1 --tolerate 100%
+    serve "$FIRST" /config/app --health '! grep v2 "$H.etc/conf"' --retry 1
+    wait_for 20 host_has "$FIRST" '.state == "refused"'
+    rm "$T/$SECOND.slow"
+    wait_for 20 is_unpinned
+    sleep 10 # duration: longer than the pause before the third try of a boot
+    installed "$FIRST" v1 v2 v1
+}
+
 @test "a batch needs feature level 21" {
     stop_replica 1
     rm -r "$T/1/data"

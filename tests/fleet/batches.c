@@ -48,6 +48,16 @@ static bool was_serving(const struct host *host)
            host->sick_ms + VERDICT_MS < host->fetched_ms && back_ms < host->settled_ms;
 }
 
+/* True if the host repeats a version that it has refused at its boot. Only an agent of 0.8.0 may restart a healthy service twice. */
+static bool is_boot_try(const struct host *host)
+{
+    const struct agent *agent = &host->agent;
+
+    return !agent->host.has_adopted &&
+           agent->round.version.content == agent->host.refused_content &&
+           (!host->has_caught_up || host->obeys_replicas);
+}
+
 static bool counts(const struct host *host)
 {
     return host->is_up && host->action.kind == AGENT_DO_RELOAD && host->is_counted &&
@@ -64,7 +74,11 @@ void batches_check_restart(struct host *host)
         return;
     }
     /* An agent older than 0.8.0 does not say that it is busy. The host's own rollback restarts a failed service. */
-    host->is_counted = !host->is_old && !is_added(job, host) && agent->state == AGENT_RELOADING;
+    host->is_counted = !host->is_old && !is_added(job, host) && !is_boot_try(host) &&
+                       agent->state == AGENT_RELOADING;
+    if (agent->host.before == VERDICT_HEALTHY) {
+        host->has_caught_up = true;
+    }
     expect(!counts(host) || agent->round.version.zxid >= agent->report.running_zxid,
            "9: a healthy host does not return to the pinned version by itself");
     for (const struct host *other = world.hosts; other < world.hosts + world.host_count; other++) {
@@ -251,6 +265,25 @@ static bool a_batch_waits_for_a_tolerated_host_in_its_splay(void)
     return run_to_end(job) == DEPLOY_DONE && count_hosts_on(job->versions[0]) == world.host_count;
 }
 
+static bool a_host_that_boots_into_its_batch_tries_a_bad_version_once(void)
+{
+    const struct deploy_policy policy = {.batch.value = world.batch,
+                                         .tolerance = {true, SHARE_WHOLE}};
+    const struct version version = {.effect = EFFECT_SICKENS, .first_victim = world.host_count - 1};
+    struct host *host = &world.hosts[version.first_victim];
+    struct job *job = job_start(policy, NULL, version, ALL_PATHS);
+
+    world.recovery_ms = one_in(2) ? 0 : world.restart_ms + SECONDS(15);
+    host->obeys_replicas = false;
+    while (host->fetched != job->versions[0] && job->state <= JOB_RUNNING) {
+        run_for(TICK_MS);
+    }
+    host_stop(host, /* is_clean */ true, world.now_ms);
+    (void)run_to_end(job);
+    run_for(SECONDS(200));
+    return host->reloads == 2 && host->loaded == world.versions;
+}
+
 static const struct scenario scenarios[] = {
     SCENARIO(the_next_deploy_inherits_the_batch_and_restarts_each_host_once),
     SCENARIO(an_abort_goes_back_in_batches_even_after_a_killed_one),
@@ -260,6 +293,7 @@ static const struct scenario scenarios[] = {
     SCENARIO(a_failed_first_batch_rolls_back_unless_a_host_is_ahead),
     SCENARIO(bakes_follow_stages_and_no_tolerance_hurries_a_batch),
     SCENARIO(a_batch_waits_for_a_tolerated_host_in_its_splay),
+    SCENARIO(a_host_that_boots_into_its_batch_tries_a_bad_version_once),
 };
 
 void batches_run_scenario(uint64_t number, size_t host_count)

@@ -97,13 +97,29 @@ static struct agent_action after_monitoring(struct agent *agent)
     return step_enter(agent, AGENT_IDLE, AGENT_DO_REPORT_HEALTH);
 }
 
+/* True if the version has failed on a healthy service, and the reload works with the previous one. */
+static bool has_harmed_service(const struct agent *agent)
+{
+    return step_has_probes(agent) && agent->host.before == VERDICT_HEALTHY &&
+           agent->round.reloads_previous && !agent->host.owes_reload;
+}
+
 /* At a boot, the commands may need something that is not up yet. So an agent that has never applied a version repeats a
  * refused one a few times, unless the previous version has shown that the host is ready. It must have been ready before the
- * failure too, because it may get ready between a failure and its rollback. */
+ * failure too, because it may get ready between a failure and its rollback.
+ *
+ * A later round plans a try again, even if it only reads the refused version. Each batch causes such a round, and the try would
+ * restart the service beside that batch. So batches use up the tries of a host that has booted. */
 static void plan_boot_try(struct agent *agent)
 {
     bool is_ready = agent->round.has_rolled_back && agent->was_ready;
 
+    if (is_ready || has_harmed_service(agent)) {
+        agent->has_booted = true;
+    }
+    if (agent->has_booted && agent->round.version.has_batches) {
+        agent->boot_tries = BOOT_TRIES;
+    }
     if (agent->again_ms == 0) {
         return;
     }

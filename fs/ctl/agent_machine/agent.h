@@ -266,6 +266,7 @@ struct agent {
     unsigned boot_tries;
     /* The last rollback has worked. With `installs` it starts as true, so that a bad version fails a service only once. */
     bool was_ready;
+    bool has_booted; /* some rollback has shown that the boot was not the cause of a failure */
     unsigned canceled_checks; /* in a row */
     int exit_status;
 };

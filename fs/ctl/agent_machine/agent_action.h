@@ -101,6 +101,7 @@ struct agent_version {
     uint64_t rollback_zxid;
     uint64_t deploy_zxid; /* the lock of the running deploy that admits this host, or 0 */
     bool has_history;
+    bool has_batches; /* the path has a pin with batches, which may admit this host or not */
     bool is_pinned;
     bool
         is_held; /* the host may keep this version only while it is healthy; see agent_choose_zxid */

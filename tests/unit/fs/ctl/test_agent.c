@@ -16,6 +16,7 @@ struct host {
     struct agent agent;
     struct agent_action action; /* under way */
     uint64_t rollback_zxid;     /* if not 0, the next changes are pinned and have this mark */
+    bool has_batches;           /* of the next changes */
     struct agent_event world;   /* the base of each event */
 };
 
@@ -104,6 +105,7 @@ static void change(struct host *host, uint64_t content, const char *script)
                                                  .id = zxid,
                                                  .rollback_zxid = host->rollback_zxid,
                                                  .has_history = true,
+                                                 .has_batches = host->has_batches,
                                                  .is_pinned = host->rollback_zxid != 0};
     agent_on_change(&host->agent, zxid, host->world.now_ms);
     host->action = agent_step(&host->agent, &host->world);
@@ -171,6 +173,58 @@ TEST(a_service_that_comes_up_just_before_a_rollback_gets_the_version_at_a_boot)
         follow(&host, "reload abort report release");
         assert_int_equal(host.agent.again_ms, NEVER_MS);
     }
+}
+
+static void boot(struct host *host, bool has_batches)
+{
+    init(host);
+    host->agent.config.is_daemon = true;
+    host->has_batches = has_batches;
+}
+
+/* A change of the pin makes the host read its refused version again. Returns true if the host then plans another try. */
+static bool retries_after_pin(struct host *host, bool has_batches)
+{
+    host->world.version.has_batches = has_batches;
+    agent_on_change(&host->agent, ++host->world.version.zxid, host->world.now_ms);
+    host->action = agent_step(&host->agent, &host->world);
+    follow(host, "fetch report release");
+    return host->agent.again_ms != NEVER_MS;
+}
+
+TEST(neither_a_batch_nor_the_end_of_its_deploy_resumes_the_tries_of_a_boot)
+{
+    for (int has_batches = 0; has_batches <= 1; has_batches++) {
+        struct host host;
+
+        boot(&host, has_batches != 0);
+        change(&host, 1, CHECKED "reload *probe:fails " ROLLED_BACK "probe abort report release");
+        assert_false(retries_after_pin(&host, /* has_batches */ true));
+        assert_false(retries_after_pin(&host, /* has_batches */ false));
+    }
+}
+
+TEST(a_slow_recovery_at_a_boot_gets_another_try_only_without_batches)
+{
+    for (int has_batches = 0; has_batches <= 1; has_batches++) {
+        struct host host;
+
+        boot(&host, has_batches != 0);
+        change(&host, 1,
+               CHECKED "reload *probe:fails " ROLLED_BACK "*probe:fails abort report release");
+        assert_int_equal(host.agent.again_ms == NEVER_MS, has_batches);
+    }
+}
+
+TEST(a_host_whose_commands_do_not_work_yet_keeps_its_tries_in_a_batch)
+{
+    struct host host;
+
+    boot(&host, /* has_batches */ true);
+    change(&host, 1, "probe prepare check:fails current report release wait fetch");
+    follow(&host,
+           CHECKED "reload:fails restore current previous reload:fails abort report release");
+    follow(&host, "wait fetch " APPLIED);
 }
 
 TEST(a_version_that_made_the_host_unhealthy_is_not_tried_after_a_slow_recovery)
