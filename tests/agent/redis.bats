@@ -39,11 +39,7 @@ add_host()
 
 setup_file()
 {
-    [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
-    needs_machine
-    ensemble_setup
-    export T
-    start_machine_host
+    machines_setup
     for i in 1 2 3; do
         new_machine $i
         # systemd cannot give a unit a user namespace in these containers.
@@ -53,15 +49,10 @@ printf '%s\n' '[Service]' PrivateUsers=no >/etc/systemd/system/redis-server.serv
 SCRIPT
     done
     on_disk 1 <<'SCRIPT'
-printf '%s\n' 'id = 1' 'listen = 0.0.0.0:2181' 'http = 127.0.0.1:8080' 'http_tree = true' 'data = /var/lib/quorumfs' '[members]' \
-    '1 = 10.78.0.1:2888' >/etc/quorumfs/quorumd.conf
-systemctl enable quorumd
 mkdir -p /srv/redis
 install -m 644 /etc/redis/redis.conf /srv/redis
 SCRIPT
-    boot 1 2 3
-    wait_for 120 q create --dir /config
-    wait_for 20 q history --keep 30d /config
+    boot_with_replica 'http = 127.0.0.1:8080' 'http_tree = true'
     deploy --no-hosts --json | jq .zxid >"$T/before"
     q key add hosts --read-only --path /config/redis --output host.key
     at 1 cat host.key >"$T/host.key"
@@ -71,12 +62,7 @@ SCRIPT
     done
 }
 
-teardown_file()
-{
-    [ -n "${T:-}" ] || return 0
-    [ -z "${CONTAINER_HOST_PID:-}" ] || end_container_host
-    ensemble_teardown
-}
+teardown_file() { machines_teardown; }
 
 setup() { :; }
 

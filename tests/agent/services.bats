@@ -84,11 +84,7 @@ start_nginx()
 
 setup_file()
 {
-    [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
-    needs_machine
-    ensemble_setup
-    export T
-    start_machine_host
+    machines_setup
     new_machine 1
     new_machine 2
     new_machine 3
@@ -103,17 +99,11 @@ chown -R postgres: /etc/postgresql /var/{lib,log}/postgresql
 groupadd -r -g "${old#*:}" postfix
 useradd -r -u "${old%:*}" -g postfix -d /var/spool/postfix postfix
 SCRIPT
-    on_disk 1 <<'SCRIPT'
-printf '%s\n' 'id = 1' 'listen = 0.0.0.0:2181' 'data = /var/lib/quorumfs' '[members]' '1 = 10.78.0.1:2888' >/etc/quorumfs/quorumd.conf
-systemctl enable quorumd
-SCRIPT
     on_disk 2 <<SCRIPT
 printf '%s\n' '[Socket]' 'ListenStream=0.0.0.0:$BUSY_PORT' 'Service=ssh.service' >/etc/systemd/system/busy.socket
 systemctl add-wants multi-user.target busy.socket
 SCRIPT
-    boot 1 2 3
-    wait_for 120 q create --dir /config
-    wait_for 20 q history --keep 30d /config
+    boot_with_replica
     wait_for 120 has_booted 2
     at 1 sh -c "$(manual 'key add' | sed 's, --path /config/nginx.*, --output host.key,')" # One test mounts the whole tree.
     wait_for 120 has_booted 3
@@ -124,12 +114,7 @@ SCRIPT
     on_both 'chmod 600 /etc/quorumfs/host.key && quorumctl join 10.78.0.1'
 }
 
-teardown_file()
-{
-    [ -n "${T:-}" ] || return 0
-    [ -z "${CONTAINER_HOST_PID:-}" ] || end_container_host
-    ensemble_teardown
-}
+teardown_file() { machines_teardown; }
 
 setup() { :; }
 

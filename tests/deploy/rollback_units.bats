@@ -16,11 +16,7 @@ q() { at 1 quorumctl "$@"; }
 
 setup_file()
 {
-    [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
-    needs_machine
-    ensemble_setup
-    export T
-    start_machine_host
+    machines_setup
     for i in 1 2 3; do
         new_machine $i
         on_disk $i <<'SCRIPT'
@@ -35,14 +31,8 @@ printf '%s\n' 'server = 10.78.0.1' 'key = /etc/quorumfs/host.key' 'path = /confi
 SCRIPT
     done
     [ -z "${OLD_BIN:-}" ] || on_host cp "$OLD_BIN/quorumctl" /mnt/2/usr/bin/quorumctl
-    on_disk 1 <<'SCRIPT'
-printf '%s\n' 'id = 1' 'listen = 0.0.0.0:2181' 'data = /var/lib/quorumfs' '[members]' '1 = 10.78.0.1:2888' >/etc/quorumfs/quorumd.conf
-systemctl enable quorumd
-cp -a /etc/app /srv/app
-SCRIPT
-    boot 1 2 3
-    wait_for 120 q create --dir /config
-    wait_for 20 q history --keep 30d /config
+    on_disk 1 <<<'cp -a /etc/app /srv/app'
+    boot_with_replica
     q deploy --no-hosts /srv/app /config/app
     q key add hosts --read-only --path /config/app >"$T/host.key"
     for i in 1 2 3; do
@@ -52,12 +42,7 @@ SCRIPT
     q rollout wait -w 60 -n 3 /config/app
 }
 
-teardown_file()
-{
-    [ -n "${T:-}" ] || return 0
-    [ -z "${CONTAINER_HOST_PID:-}" ] || end_container_host
-    ensemble_teardown
-}
+teardown_file() { machines_teardown; }
 
 on_all() { at 1 "$@" && at 2 "$@" && at 3 "$@"; }
 setup() { on_all truncate -s 0 /run/downs; }

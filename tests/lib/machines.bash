@@ -52,6 +52,23 @@ SCRIPT
     on_host umount /mnt/base
 }
 
+# These two are for setup_file and teardown_file.
+machines_setup()
+{
+    [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
+    needs_machine
+    ensemble_setup
+    export T
+    start_machine_host
+}
+
+machines_teardown()
+{
+    [ -n "${T:-}" ] || return 0
+    [ -z "${CONTAINER_HOST_PID:-}" ] || end_container_host
+    ensemble_teardown
+}
+
 # new_machine N [PODMAN-OPTION...]
 new_machine()
 {
@@ -80,6 +97,17 @@ boot()
     podman inspect --format '{{.Name}} {{.State.Pid}}' "${@/#/m}" | while read -r name pid; do
         on_host tee "/mnt/${name#m}.pid" <<<"$pid"
     done
+}
+
+# boot_with_replica [LINE...]: starts machines 1 to 3. The first has the only replica, with these further settings, and /config has a history.
+boot_with_replica()
+{
+    printf '%s\n' 'id = 1' 'listen = 0.0.0.0:2181' 'data = /var/lib/quorumfs' "$@" '[members]' '1 = 10.78.0.1:2888' |
+        on_host tee /mnt/1/etc/quorumfs/quorumd.conf
+    on_disk 1 <<<'systemctl enable quorumd'
+    boot 1 2 3
+    wait_for 120 at 1 quorumctl create --dir /config
+    wait_for 20 at 1 quorumctl history --keep 30d /config
 }
 
 has_booted() { at "$1" systemctl is-active multi-user.target; }
