@@ -267,8 +267,9 @@ static bool a_batch_waits_for_a_tolerated_host_in_its_splay(void)
 
 static bool a_host_that_boots_into_its_batch_tries_a_bad_version_once(void)
 {
-    const struct deploy_policy policy = {.batch.value = world.batch,
-                                         .tolerance = {true, SHARE_WHOLE}};
+    /* The bake keeps the pin until a host of the last batch has booted. */
+    const struct deploy_policy policy = {
+        .batch.value = world.batch, .bake_ms = SECONDS(5), .tolerance = {true, SHARE_WHOLE}};
     const struct version version = {.effect = EFFECT_SICKENS, .first_victim = world.host_count - 1};
     struct host *host = &world.hosts[version.first_victim];
     struct job *job = job_start(policy, NULL, version, ALL_PATHS);
