@@ -204,6 +204,21 @@ static bool only_an_unhealthy_host_leaves_its_version(void)
     return host->loaded == world.versions && count_hosts_on(version) == moved - 1;
 }
 
+static bool held_hosts_refuse_a_pinned_version_that_crashes_and_still_go_on_in_batches(void)
+{
+    for (size_t i = 0; i < world.host_count; i++) {
+        world.hosts[i].obeys_replicas = false;
+    }
+    const struct version *version = leave_host_ahead()->loaded;
+    size_t moved = count_hosts_on(version);
+
+    world.versions[0].effect = EFFECT_CRASHES;
+    world.dependency_ms = world.now_ms + SECONDS(one_in(2) ? 15 : 200);
+    run_for(SECONDS(300));
+    return count_hosts_on(version) == moved &&
+           run_to_end(start_batches(EFFECT_NONE)) == DEPLOY_DONE;
+}
+
 static bool a_held_host_outlasts_a_stop_and_a_slow_boot_but_a_new_one_is_pinned(void)
 {
     struct host *host = leave_host_ahead();
@@ -290,6 +305,7 @@ static const struct scenario scenarios[] = {
     SCENARIO(an_abort_goes_back_in_batches_even_after_a_killed_one),
     SCENARIO(an_abort_stops_at_the_first_batch_that_it_breaks),
     SCENARIO(only_an_unhealthy_host_leaves_its_version),
+    SCENARIO(held_hosts_refuse_a_pinned_version_that_crashes_and_still_go_on_in_batches),
     SCENARIO(a_held_host_outlasts_a_stop_and_a_slow_boot_but_a_new_one_is_pinned),
     SCENARIO(a_failed_first_batch_rolls_back_unless_a_host_is_ahead),
     SCENARIO(bakes_follow_stages_and_no_tolerance_hurries_a_batch),

@@ -181,7 +181,8 @@ enum agent_rollback {
     /* The version is an ordinary change. */
     AGENT_ROLLBACK_NO,
     /* It has the content of commits.previous. A host that was offline during a deploy's rollback finds no pin, and
-     * has only this sign. It still refuses the version if that kills the unit. */
+     * has only this sign. Or it is a fallback, and the cause of the bad health may lie elsewhere. The host still refuses the
+     * version if that kills the unit, as after a migration of its data. */
     AGENT_ROLLBACK_GUESSED,
     /* A pin takes back the version that the host runs (agent_version.rollback_zxid). A pin without a mark does that
      * too, as after a deploy has died. */

@@ -103,8 +103,10 @@ struct agent_version {
     bool has_history;
     bool has_batches; /* the path has a pin with batches, which may admit this host or not */
     bool is_pinned;
-    bool
-        is_held; /* the host may keep this version only while it is healthy; see agent_choose_zxid */
+    /* The host may keep this version only while it is healthy; see agent_choose_zxid. */
+    bool is_held;
+    /* It is the version of a pin with batches, to which no deploy rolls back. A held host takes it only if it is unhealthy. */
+    bool is_fallback;
     bool is_awaited; /* a deploy must learn that this host is not at work on a change */
     bool is_directory;
     bool has_moved; /* a link now leads to another node */

@@ -214,7 +214,9 @@ static struct agent_action after_failed_reload(struct agent *agent)
     if (agent->config.rolls_back && verdict_is_unhealthy(agent->host.before)) {
         agent->again = AGENT_AGAIN_HEALTHY;
     }
-    if (keeps_rollback(agent, /* is_dead */ agent->round.has_restarted)) {
+    bool is_dead =
+        agent->round.has_restarted || (agent->round.version.is_fallback && agent->config.restarts);
+    if (keeps_rollback(agent, is_dead)) {
         agent->round.reload_status = MAX(agent->event.status, 1);
         return commit(agent, AGENT_NOTE_KEPT_ROLLBACK);
     }
@@ -459,7 +461,7 @@ static enum agent_rollback rollback_of(const struct agent *agent)
         return AGENT_ROLLBACK_NO;
     }
     if (version->rollback_zxid != 0 && has_change) {
-        return AGENT_ROLLBACK_MARKED;
+        return version->is_fallback ? AGENT_ROLLBACK_GUESSED : AGENT_ROLLBACK_MARKED;
     }
     return version->content == commits->previous ? AGENT_ROLLBACK_GUESSED : AGENT_ROLLBACK_NO;
 }

@@ -59,8 +59,8 @@ struct agent_action step_after_proving_back(struct agent *agent)
     }
     agent->notes |= AGENT_NOTE_STILL_UNHEALTHY;
     /* The restored files may have a local edit that the service had never loaded. So the previous version must be
-     * installed again when the tree returns to it. */
-    if (agent->config.installs) {
+     * installed again when the tree returns to it. But after a fallback, all held hosts would do that together. */
+    if (agent->config.installs && !round->version.is_fallback) {
         agent->host.running_content = 0;
     }
     return close_rollback(agent);

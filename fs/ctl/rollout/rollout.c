@@ -68,8 +68,8 @@ static void explain_abandoned(const struct ctl *ctl, const Wire__Rollout *row)
     if (row != NULL) {
         (void)fflush(stdout);
         message_print(LOG_LEVEL_WARN, ctl_target(ctl),
-                      "a deploy has died and left its pin, which keeps changes from the hosts; "
-                      "'quorumctl deploy --abort' ends it");
+                      "a deploy has died or stopped, and its pin keeps changes from the hosts; "
+                      "deploy again, or go back with 'quorumctl deploy --abort'");
     }
 }
 
