@@ -100,7 +100,7 @@ static struct agent_action after_monitoring(struct agent *agent)
 /* True if the version has failed on a healthy service, and the reload works with the previous one. */
 static bool has_harmed_service(const struct agent *agent)
 {
-    return step_has_probes(agent) && agent->host.before == VERDICT_HEALTHY &&
+    return agent->host.healthy_ms != 0 && agent->host.before == VERDICT_HEALTHY &&
            agent->round.reloads_previous && !agent->host.owes_reload;
 }
 
@@ -138,8 +138,11 @@ static uint64_t random_splay_ms(const struct agent *agent)
 static struct agent_action after_releasing(struct agent *agent)
 {
     bool is_complete = false;
+    /* A host that has its held version again is held once it is healthy, so another try would only restart it. */
+    bool is_back = agent->round.has_rolled_back ||
+                   (agent->round.version.is_fallback && !agent->host.owes_reload);
 
-    if (agent->round.has_rolled_back && agent->again == AGENT_AGAIN_HEALTHY) {
+    if (is_back && agent->again == AGENT_AGAIN_HEALTHY) {
         agent->again = AGENT_AGAIN_NEVER;
     }
     switch (agent->round.outcome) {

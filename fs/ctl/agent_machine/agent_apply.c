@@ -215,7 +215,7 @@ static struct agent_action after_failed_reload(struct agent *agent)
         agent->again = AGENT_AGAIN_HEALTHY;
     }
     bool is_dead =
-        agent->round.has_restarted || (agent->round.version.is_fallback && agent->config.restarts);
+        agent->round.has_restarted || (agent->round.version.is_fallback && agent->config.has_unit);
     if (keeps_rollback(agent, is_dead)) {
         agent->round.reload_status = MAX(agent->event.status, 1);
         return commit(agent, AGENT_NOTE_KEPT_ROLLBACK);
@@ -494,8 +494,8 @@ static struct agent_action take_version(struct agent *agent)
         return step_finish_as(agent, AGENT_OUTCOME_SILENT);
     }
     host->seen_id = UINT64_MAX;
-    /* The switch of a link runs the commands, even if both targets have the same content. */
-    if (version->has_moved) {
+    /* The switch of a link runs the commands, even if both targets have the same content. A held host has not switched. */
+    if (version->has_moved && !version->is_held) {
         host->running_content = 0;
     }
     agent->round.rollback = rollback_of(agent);

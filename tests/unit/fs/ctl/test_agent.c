@@ -227,6 +227,52 @@ TEST(a_host_whose_commands_do_not_work_yet_keeps_its_tries_in_a_batch)
     follow(&host, "wait fetch " APPLIED);
 }
 
+TEST(a_host_that_was_never_healthy_keeps_its_tries_in_a_batch)
+{
+    struct host host;
+
+    boot(&host, /* has_batches */ true);
+    change(&host, 1,
+           "probe:changing prepare check await install reload *probe:fails " ROLLED_BACK
+           "*probe:fails abort report release");
+    assert_int_not_equal(host.agent.again_ms, NEVER_MS);
+}
+
+/* A pin with batches gives the host this version, behind a link that each version has switched. */
+static void pin_to(struct host *host, uint64_t zxid, bool is_held, const char *script)
+{
+    host->world.version = (struct agent_version){.zxid = zxid,
+                                                 .content = zxid,
+                                                 .id = zxid,
+                                                 .rollback_zxid = zxid,
+                                                 .has_history = true,
+                                                 .has_batches = true,
+                                                 .is_pinned = true,
+                                                 .is_held = is_held,
+                                                 .is_fallback = !is_held,
+                                                 .has_moved = true};
+    agent_on_change(&host->agent, UINT32_MAX, host->world.now_ms);
+    host->action = agent_step(&host->agent, &host->world);
+    follow(host, script);
+}
+
+TEST(a_held_host_undoes_a_fallback_that_does_not_start_and_needs_no_reload_afterwards)
+{
+    struct host host;
+
+    init(&host);
+    for (uint64_t content = 1; content <= 3; content++) {
+        change(&host, content, APPLIED "release");
+    }
+    pin_to(&host, 1, /* is_held */ false,
+           "fetch *probe:fails prepare check await install reload:fails " ROLLED_BACK
+           "*probe:fails abort report release");
+    assert_int_equal(host.agent.report.running_zxid, 3);
+    assert_int_equal(host.agent.again, AGENT_AGAIN_NEVER);
+    pin_to(&host, 3, /* is_held */ true, "fetch report release");
+    assert_false(host.agent.report.is_refused);
+}
+
 TEST(a_version_that_made_the_host_unhealthy_is_not_tried_after_a_slow_recovery)
 {
     struct host host;
