@@ -24,6 +24,8 @@ add_zookeeper()
 {
     use_zookeeper_defaults
     start_zookeeper 3
+    # A real ensemble has other clients. Without them, ZooKeeper can leave a request unanswered until its session ends.
+    in_background "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$ZOOKEEPER" --bytes 10 --seconds 3600 heartbeat >/dev/null
     describe zookeeper "$ZOOKEEPER" "${ZOOKEEPER_PIDS[@]:1}"
 }
 
