@@ -320,6 +320,9 @@ struct agent_action step_after_awaiting_unit(struct agent *agent)
         agent->host.exit = exit_before_round(agent);
     }
     agent->round.unit = step_judge_probe(agent);
+    if (agent->event.is_healthy) {
+        agent->host.healthy_ms = agent->event.now_ms;
+    }
     /* A service that was only slow to start must not excuse a bad version. */
     if (agent->event.is_healthy && agent->host.before == VERDICT_FAILING) {
         agent->host.before = VERDICT_HEALTHY;
