@@ -61,6 +61,7 @@ restore_under_a_mount()
 
 goes_on()
 {
+    wait_for 20 serves 1
     wait_for 10 prints old timeout 5 cat "$A/file"
     has "$A/kept" kept
     [ ! -e "$A/lost" ]
