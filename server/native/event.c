@@ -184,11 +184,12 @@ static Wire__Event *event_of_change(const struct tree_change *change, struct eve
     Wire__Attr *attrs = room->attrs;
     Wire__Event *event = &room->event;
 
-    *event = *WIRE(Event, event, .zxid = change->zxid, .kind = (Wire__EventKind)change->kind,
-                   .parent = change->parent,
-                   .name = wire_bytes(change->name.bytes, change->name.len), .ino = change->ino,
-                   .attr = attr_to_wire(&change->attr, &attrs[0]), .truncated = change->truncated,
-                   .only_finished = change->only_finished, .closed = change->closed);
+    *event =
+        *WIRE(Event, event, .zxid = change->zxid, .kind = (Wire__EventKind)change->kind,
+              .parent = change->parent, .name = wire_bytes(change->name.bytes, change->name.len),
+              .ino = change->ino, .attr = attr_to_wire(&change->attr, &attrs[0]),
+              .truncated = change->truncated, .only_finished = change->only_finished,
+              .closed = change->closed, .new_face = change->new_face);
     if (change->kind != CHANGE_DATA && change->kind != CHANGE_ATTR) {
         event->parent_attr = attr_to_wire(&change->parent_attr, &attrs[1]);
     }

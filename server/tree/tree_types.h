@@ -166,6 +166,7 @@ struct tree_change {
     bool closed;                 /* ATTR: a program opened the file for writing and wrote nothing */
     bool truncated;              /* DATA: the file was truncated before the write */
     bool had_data;               /* DATA: the node had data before the write */
+    bool new_face;               /* DATA: the write has changed whether it shows as a directory */
     struct data_change in_place; /* DATA */
     /* After an exchange, the new state of the second node. After a replacement, the last state of the replaced node. */
     struct node_attr replaced_attr;

@@ -223,3 +223,24 @@ PYTHON
     run_script watched.py "$T/local"
     is_figure "$B" replay_dropped 0
 }
+
+@test "a plain node that changes its type appears as removed and created, although this host has never seen it" {
+    mkdir "$A/w"
+    ctl 1 create --plain /w/filled
+    ctl 1 create --plain /w/emptied data
+    ctl 1 create --plain /w/written data
+    sync "$B"
+    watch "$B/w" "$T/events" -e create,delete,close_write .
+    ctl 1 set /w/filled data
+    ctl 1 set /w/emptied ''
+    ctl 1 set /w/written other
+    wait_for 10 contains "$T/events" 'CLOSE ./written'
+    diff - "$T/events" <<'END'
+DELETE,ISDIR ./filled
+CREATE ./filled
+CLOSE_WRITE,CLOSE ./filled
+DELETE ./emptied
+CREATE,ISDIR ./emptied
+CLOSE_WRITE,CLOSE ./written
+END
+}

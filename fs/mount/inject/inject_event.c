@@ -440,13 +440,21 @@ static enum face face_of_known(struct mount *mount, uint64_t ino)
     return known != NULL ? inode_face(&known->attr) : FACE_FILE;
 }
 
+/* A program can watch the directory of a node that the mount does not know. */
+static enum face face_before(const Wire__Event *event)
+{
+    bool is_dir = inode_face(event->attr) == FACE_DIR;
+    bool was_dir = event->new_face ? !is_dir : is_dir;
+    return was_dir ? FACE_DIR : FACE_FILE;
+}
+
 struct inject_before inject_before(struct mount *mount, const Wire__Event *event)
 {
     const struct inode *known = inode_find(mount, event->ino);
     return (struct inject_before){
         .had_data = known != NULL && known->attr.data_bytes > 0,
         .node = known != NULL || event->attr == NULL ? face_of_known(mount, event->ino)
-                                                     : inode_face(event->attr),
+                                                     : face_before(event),
         .parent = face_of_known(mount, event->parent),
         .to_parent = face_of_known(mount, event->to_parent),
     };

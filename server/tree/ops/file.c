@@ -183,11 +183,13 @@ static void report_write(struct apply *apply, const struct node *node,
 {
     struct tree *tree = apply->tree;
     size_t first = tree->output.change_count;
+    bool new_face = node_shows_as_dir(before) != node_shows_as_dir(&node->attr);
 
     tree_event_add_each(apply, CHANGE_DATA, node, plan->op->truncate);
     for (size_t i = first; i < tree->output.change_count; i++) {
         tree->output.changes[i].in_place = change_in_place(plan, before);
         tree->output.changes[i].had_data = before->data_bytes > 0;
+        tree->output.changes[i].new_face = new_face;
     }
 }
 
