@@ -12,7 +12,7 @@ teardown()
     ensemble_teardown
 }
 
-one_version() { timeout 900 python3 -S "$BATS_TEST_DIRNAME/one_version.py" "$@"; }
+one_version() { timeout $((900 * ${SLOWNESS:-1})) python3 -S "$BATS_TEST_DIRNAME/one_version.py" "$@"; }
 
 # bats test_tags=uml
 @test "one version: every way to read keeps the old content of a file that is replaced once, by any host" {
