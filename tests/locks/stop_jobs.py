@@ -351,6 +351,7 @@ def paths_to_lock(world):
             (f'{host.root}/locks', '../locks/'), ('/', f'{T}/link/../locks//')]
     start_all(host, {str(i): f'cd {cwd} && timeout 60 mkdir {path}{i} && : >"$LOCK/mine" && {WORK}'
                      for i, (cwd, path) in enumerate(ways)})
+    start_all(host, {'700': f'timeout 60 mkdir -m 700 "$LOCK" && : >"$LOCK/mine" && {WORK}'})
 
 
 def entered(world):

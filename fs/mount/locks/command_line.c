@@ -42,6 +42,11 @@ static bool ends_in_name(const char *path, const char *name)
     return len == strlen(name) && memcmp(last, name, len) == 0;
 }
 
+static bool is_number(const char *argument)
+{
+    return argument[strspn(argument, "0123456789")] == '\0';
+}
+
 /* True if a shell would start only one program for this text. `2>&1` is no second command. */
 static bool is_single_command(const char *text)
 {
@@ -69,9 +74,10 @@ const char *command_line_only_path(const struct command_line *line, const char *
     const char *path = NULL;
     const char *argument = next_argument(line, line->text);
     for (; argument != NULL; argument = next_argument(line, argument)) {
-        if (path == NULL && ends_in_name(argument, name)) {
+        /* A number can equal the lock's name, as in `mkdir -m 700 DIR/700`. */
+        if ((path == NULL || is_number(path)) && ends_in_name(argument, name)) {
             path = argument;
-        } else if (argument[0] != '-' && argument[strspn(argument, "0123456789")] != '\0') {
+        } else if (argument[0] != '-' && !is_number(argument)) {
             return NULL;
         }
     }

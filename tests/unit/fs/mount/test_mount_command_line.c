@@ -44,6 +44,18 @@ TEST(a_locking_command_gets_only_options_numbers_and_the_lock)
     }
 }
 
+TEST(a_number_that_equals_the_name_does_not_hide_the_path)
+{
+    struct command_line line = line_of("mkdir~-m~700~/q/700~");
+    assert_string_equal(command_line_only_path(&line, "mkdir", "700"), "/q/700");
+    line = line_of("mkdir~/q/700~-m~700~");
+    assert_string_equal(command_line_only_path(&line, "mkdir", "700"), "/q/700");
+    line = line_of("mkdir~-m~700~700~");
+    assert_string_equal(command_line_only_path(&line, "mkdir", "700"), "700");
+    line = line_of("mkdir~-m~700~/p/700~/q/700~");
+    assert_null(command_line_only_path(&line, "mkdir", "700"));
+}
+
 TEST(the_script_that_a_process_runs_is_not_its_lock)
 {
     struct command_line line = line_of("/bin/sh~-e~/usr/local/bin/backup~");
