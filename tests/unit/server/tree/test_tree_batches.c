@@ -108,6 +108,6 @@ TEST_F(only_a_change_of_the_deploy_gets_a_cause_and_only_once)
     assert_true(tree_history_log(TREE, &history, (struct node_name){.bytes = (const uint8_t *)""},
                                  &cursor, print_cause, &causes));
     assert_ok(buffer_printf(&causes, "."));
-    assert_string_equal(causes.data, "first.");
+    assert_string_equal((const char *)causes.data, "first.");
     buffer_done(&causes);
 }
