@@ -186,8 +186,10 @@ def play(world, host, job, random, trouble):
 
 
 def host_of_callers_fails(world, path, random):
+    # LeakSanitizer cannot find the threads in the /proc of another pid namespace.
+    no_leak_check = ['env', 'LSAN_OPTIONS=detect_leaks=0']
     host = world.host('blind', 1, f'timeo=1,session_timeout={SESSION}', is_remote=True,
-                      under=[] if ON_KERNEL else ['unshare', '--pid', '--fork', '--kill-child'])
+                      under=[] if ON_KERNEL else ['unshare', '--pid', '--fork', '--kill-child', *no_leak_check])
     for trouble in [*TROUBLES, full_disk] if HAS_ALL_TROUBLES else [random.choice(TROUBLES)]:
         play(world, host, Job(f'{path}/{trouble.__name__}'), random, trouble)
     host.unmount()
