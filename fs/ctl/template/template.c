@@ -57,11 +57,17 @@ static struct span take(struct span *rest, size_t len)
     return taken;
 }
 
+/* strchr alone would find a NUL in any set. */
+static bool is_one_of(char letter, const char *letters)
+{
+    return letter != '\0' && strchr(letters, letter) != NULL;
+}
+
 static struct span take_any_of(struct span *rest, const char *letters)
 {
     size_t len = 0;
 
-    while (len < rest->len && rest->at[len] != '\0' && strchr(letters, rest->at[len]) != NULL) {
+    while (len < rest->len && is_one_of(rest->at[len], letters)) {
         len++;
     }
     return take(rest, len);
@@ -90,7 +96,7 @@ static struct span take_none_of(struct span *rest, const char *letters)
 {
     size_t len = 0;
 
-    while (len < rest->len && strchr(letters, rest->at[len]) == NULL) {
+    while (len < rest->len && !is_one_of(rest->at[len], letters)) {
         len++;
     }
     return take(rest, len);

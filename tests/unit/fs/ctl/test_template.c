@@ -339,6 +339,17 @@ TEST(only_the_tags_of_jinja_are_found)
     assert_false(template_has_placeholder("{{ $labels.job }} {{"));
 }
 
+TEST(a_nul_ends_no_line)
+{
+    uint8_t text[] = "{# a #}\0{# b #}\n{# c #}";
+    const struct template_file file = {
+        .name = "t", .text = &(struct buffer){.data = text, .len = sizeof text - 1}};
+    int lines[3];
+
+    assert_int_equal(template_find_tags(&file, lines, COUNT(lines)), 2);
+    assert_memory_equal(lines, ((int[]){1, 2}), 2 * sizeof(int));
+}
+
 TEST(each_line_of_a_long_secret_is_masked)
 {
     struct host host;
