@@ -3,17 +3,14 @@
  * Answers requests that read a directory's history. A request asks for the history's setting, the state at a given
  * time, or the list of changes.
  */
-#include <obstack.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/arena.h"
 #include "common/base/check.h"
 #include "server/clients/writer.h"
 #include "server/native/read.h"
 #include "server/tree/nodes/history.h"
-
-#define obstack_chunk_alloc malloc
-#define obstack_chunk_free  free
 
 #define LOG_PAGE_BYTES (64u * KIB) /* bytes of paths in one page */
 
@@ -88,7 +85,7 @@ struct page {
 
 static uint8_t *copy(struct page *page, const uint8_t *bytes, size_t len)
 {
-    uint8_t *room = obstack_alloc(&page->memory, (int)len);
+    uint8_t *room = arena_alloc(&page->memory, len);
 
     CHECK(room != NULL);
     return memcpy(room, bytes, len);
@@ -98,7 +95,7 @@ static ProtobufCBinaryData absolute(struct page *page, struct node_name below)
 {
     struct node_name dir = page->found.dir;
     size_t len = dir.len + below.len;
-    uint8_t *path = obstack_alloc(&page->memory, (int)len + 1);
+    uint8_t *path = arena_alloc(&page->memory, len + 1);
 
     path[0] = '/';
     memcpy(path, dir.bytes, dir.len);
@@ -167,7 +164,7 @@ static bool filter(struct page *page, Wire__LoggedChange *change)
 static bool page_add(void *arg, const struct tree_logged *logged)
 {
     struct page *page = arg;
-    Wire__LoggedChange *change = obstack_alloc(&page->memory, sizeof *change);
+    Wire__LoggedChange *change = arena_alloc(&page->memory, sizeof *change);
     const struct buffer writer = {.data = copy(page, logged->writer.bytes, logged->writer.len),
                                   .len = logged->writer.len};
 

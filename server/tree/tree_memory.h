@@ -5,8 +5,7 @@
  */
 #pragma once
 
-#include <obstack.h>
-
+#include "common/base/arena.h"
 #include "common/base/buffer.h"
 #include "server/tree/nodes/node.h"
 #include "server/tree/nodes/place.h"

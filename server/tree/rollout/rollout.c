@@ -8,11 +8,9 @@
  */
 #include "server/tree/rollout/rollout.h"
 
+#include "common/base/arena.h"
 #include "common/node/path.h"
 #include "server/tree/rollout/watched.h"
-
-#define obstack_chunk_alloc malloc
-#define obstack_chunk_free  free
 
 /* The maximum cost of one page. Examining a report or a node costs 1 unit. A unit is one or two microseconds. */
 #define PAGE_WORK_MAX   1500u
@@ -73,7 +71,7 @@ static const struct tree_identity trusted = {.trusted = true};
 
 static struct node_name copy_name(struct page *page, struct node_name name)
 {
-    uint8_t *bytes = obstack_alloc(&page->memory, (int)name.len + 1);
+    uint8_t *bytes = arena_alloc(&page->memory, name.len + 1);
 
     if (name.len != 0) {
         memcpy(bytes, name.bytes, name.len);
@@ -356,7 +354,7 @@ static struct group *group_of(struct page *page, const struct watched_path *at)
             return page->groups[i];
         }
     }
-    struct group *group = obstack_alloc(&page->memory, sizeof *group);
+    struct group *group = arena_alloc(&page->memory, sizeof *group);
     *group = (struct group){.at = {.dir = at->dir, .path = copy_name(page, at->path)},
                             .path = absolute(page, at),
                             .rollout = WIRE__ROLLOUT__INIT};
@@ -503,7 +501,7 @@ static void list_report(struct page *page, struct group *group, const struct rep
     bool may_quote = report_may_quote(report);
     bool has_output = report->output.len != 0 && !(may_quote && is_forgotten(group, report));
     bool has_tried = report->zxid >= group->rollout.zxid;
-    Wire__HostReport *listed = obstack_alloc(&page->memory, sizeof *listed);
+    Wire__HostReport *listed = arena_alloc(&page->memory, sizeof *listed);
 
     wire__host_report__init(listed);
     listed->path = to_wire(group->path);

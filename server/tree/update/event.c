@@ -5,11 +5,9 @@
  * Invariant: the list is empty at the start of an entry, and its content stays valid until the next entry.
  */
 #include "server/tree/update/event.h"
+#include "common/base/arena.h"
 #include "server/tree/tree_internal.h"
 #include "server/tree/update/history_journal.h"
-
-#define obstack_chunk_alloc malloc
-#define obstack_chunk_free  free
 
 #define CHANGES_MIN 16u
 /* The change list keeps this capacity between log entries, which is enough for an ordinary transaction. Otherwise each
@@ -32,7 +30,7 @@ void tree_event_clear(struct tree *tree)
     } else {
         obstack_free(&tree->output.names, tree->output.names_start);
     }
-    tree->output.names_start = obstack_alloc(&tree->output.names, 0);
+    tree->output.names_start = arena_alloc(&tree->output.names, 0);
     tree->output.change_count = 0;
     tree->output.indexed_count = 0;
     /* Free the array if one log entry has made it very large. Closing a large session can do that. */
@@ -53,7 +51,7 @@ void tree_event_done(struct tree *tree)
 
 struct node_name tree_event_name(struct tree *tree, struct node_name name)
 {
-    uint8_t *bytes = obstack_alloc(&tree->output.names, (int)name.len);
+    uint8_t *bytes = arena_alloc(&tree->output.names, name.len);
 
     if (name.len != 0) {
         memcpy(bytes, name.bytes, name.len);
