@@ -1,107 +1,58 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fuzzes the ZooKeeper port of a single replica. The replica must send back only whole packets. The first byte of the
- * input selects how the connection behaves:
+ * Fuzzes the parsers of ZooKeeper's requests. An input is one packet of an open session, and the corpus has one of each type.
  *
- *     bit 0  it begins with a valid ConnectRequest, so that the input becomes requests of a session
- *     bit 1  it begins with a four-letter word
- *     bit 2  the client reads slowly, so answers sometimes wait for buffer space
- *
- * The rest of the input is split into packets as the real network code would. The corpus has one packet of each type.
+ * A new replica costs as much as a hundred requests, so inputs share one until its log is half full. A failure that
+ * depends on earlier inputs repeats only with the same seed. fuzz_session.c gives each input a replica of its own.
  */
-#include <string.h>
-
 #include "common/base/check.h"
-#include "common/base/version.h"
 #include "server/clients/client.h"
 #include "server/zk/zk.h"
 #include "tests/lib/replica_fixture.h"
 
-#define PACKETS_MAX 100u /* the log of the fixture holds no more than 256 entries */
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum {
-    BEGIN_CONNECT = 1,
-    BEGIN_WORD = 2,
-    BEGIN_SLOW = 4,
-};
+static void *fixture;
 
-/* A ConnectRequest: protocol 0, no zxid seen, timeout 10 s, no session, 16 bytes of password, not read-only. */
-static const uint8_t connect_request[45] = {[14] = 0x27, [15] = 0x10, [27] = 16};
-
-static void check_packets(const struct buffer *bytes)
+static void open_session(struct client_conn *conn)
 {
-    size_t at = 0;
+    static const struct client_origin origin = {.uid = 65534, .address = "127.0.0.1:1"};
+    /* A new session with a timeout of 10 s. */
+    static const uint8_t request[45] = {[14] = 0x27, [15] = 0x10, [27] = 16};
 
-    while (at < bytes->len) {
-        CHECK(bytes->len - at >= 4);
-        CHECK(get_be32(bytes->data + at) <= bytes->len - at - 4);
-        at += 4 + get_be32(bytes->data + at);
-    }
-}
-
-static enum err take(struct replica_fixture *fixture, struct client_conn *conn,
-                     const uint8_t *packet, size_t len)
-{
-    enum err err = zk_packet(fixture->replica, conn->client, packet, len);
-
-    CHECK(err == ERR_OK || err == ERR_MALFORMED || err == ERR_NOT_READY || err == ERR_TOO_BIG);
+    conn->closed = false;
+    conn->client = client_opened(the_fixture->replica, conn, &origin);
+    CHECK(conn->client != NULL);
+    CHECK(zk_packet(the_fixture->replica, conn->client, request, sizeof request) == ERR_OK);
     replica_fixture_iteration(fixture);
-    return err;
-}
-
-static void take_packets(struct replica_fixture *fixture, struct client_conn *conn,
-                         const uint8_t *data, size_t size, bool is_slow)
-{
-    enum err err = ERR_OK;
-
-    for (size_t i = 0; i < PACKETS_MAX && size >= 4 && err == ERR_OK && !conn->closed; i++) {
-        size_t len = get_be32(data);
-        if (len > size - 4) {
-            break;
-        }
-        conn->is_slow = is_slow && i % 2 == 0;
-        err = take(fixture, conn, data + 4, len);
-        data += 4 + len;
-        size -= 4 + len;
-    }
-    conn->is_slow = false;
-    replica_fixture_iteration(fixture);
+    CHECK(!conn->closed && conn->client->session != 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const struct replica_settings settings = {
-        .feature_level = FEATURE_LEVEL_MAX,
-        .zookeeper = {.connections_max = 1, .words = "*"},
-    };
-    static const struct client_origin origin = {.uid = 65534, .address = "127.0.0.1:1"};
-    struct replica_fixture *fixture = NULL;
-    struct client_conn *conn = NULL;
-    void *state = NULL;
+    static const struct replica_settings settings = {.feature_level = FEATURE_LEVEL_MAX};
 
-    if (size == 0) {
-        return 0;
+    if (fixture == NULL) {
+        CHECK(replica_fixture_begin(&fixture, settings) == 0);
     }
-    CHECK(replica_fixture_begin(&state, settings) == 0);
-    fixture = state;
-    conn = &fixture->conn[0];
-    /* The leader checks the feature level once a second. */
-    replica_fixture_pass_time(fixture, 1500);
-    conn->client = client_opened(fixture->replica, conn, &origin);
-    CHECK(conn->client != NULL);
-    if ((data[0] & BEGIN_WORD) != 0 && size >= 5) {
-        (void)zk_word(fixture->replica, conn->client, data + 1);
-    } else {
-        if ((data[0] & BEGIN_CONNECT) != 0) {
-            CHECK(take(fixture, conn, connect_request, sizeof(connect_request)) == ERR_OK);
-        }
-        take_packets(fixture, conn, data + 1, size - 1, (data[0] & BEGIN_SLOW) != 0);
-        check_packets(&conn->bytes);
+    struct client_conn *conn = &the_fixture->conn[0];
+    if (conn->client == NULL) {
+        open_session(conn);
     }
-    client_closed(fixture->replica, conn->client);
+    buffer_clear(&conn->bytes);
+    enum err err = zk_packet(the_fixture->replica, conn->client, data, size);
+    CHECK(err == ERR_OK || err == ERR_MALFORMED || err == ERR_NOT_READY || err == ERR_TOO_BIG);
     replica_fixture_iteration(fixture);
-    CHECK(replica_fixture_teardown(&state) == 0);
+
+    /* A request without an answer would hold up all later ones. */
+    bool is_log_used = the_fixture->last > ENTRIES_MAX / 2;
+    if (err != ERR_OK || conn->closed || conn->bytes.len == 0 || is_log_used) {
+        client_closed(the_fixture->replica, conn->client);
+        conn->client = NULL;
+    }
+    if (is_log_used) {
+        CHECK(replica_fixture_teardown(&fixture) == 0);
+        fixture = NULL;
+    }
     return 0;
 }

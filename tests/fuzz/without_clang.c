@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Runs a fuzz target without libFuzzer, so that `make check` can fuzz with the normal build. It runs the inputs of the
- * corpus, and then mutations of them for some seconds. Each input is determined by its number alone:
+ * corpus, and then a fixed number of mutations, so all machines try the same. Each input is determined by its number:
  *
  *     try_jute            writes TAP, and names an input that crashes the process
  *     try_jute NUMBER     runs only that input, for a debugger
@@ -14,11 +14,10 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "common/base/clock.h"
 #include "common/host/parse.h"
 #include "tests/lib/tree_fixture.h"
 
-#define TRY_MS          500u
+#define INPUTS_DEFAULT  30000u
 #define SEEDS_MAX       64u
 #define INPUT_BYTES_MAX 4096u
 #define CHANGES_MAX     8u
@@ -29,6 +28,16 @@ struct input {
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* These targets get fewer inputs, so that none takes much more than half a second. */
+static const struct {
+    const char *name;
+    uint64_t inputs;
+} slow_targets[] = {
+    {"backup", 15000}, {"config", 5000}, {"defaults", 5000}, {"files", 1000},   {"hosts", 10000},
+    {"jute", 5000},    {"key", 10000},   {"mirror", 10000},  {"mounts", 10000}, {"secrets", 4000},
+    {"session", 700},  {"tls", 2000},    {"watch", 4000},
+};
 
 static struct input seeds[SEEDS_MAX];
 static size_t seed_count;
@@ -53,14 +62,21 @@ static int by_bytes(const void *a, const void *b)
     return memcmp(a, b, sizeof(struct input));
 }
 
-/* Reads the corpus named after the program: try_jute reads tests/fuzz/corpus/jute. */
-static void read_corpus(const char *program)
+static uint64_t inputs_of(const char *target)
+{
+    for (size_t i = 0; i < sizeof slow_targets / sizeof slow_targets[0]; i++) {
+        if (strcmp(slow_targets[i].name, target) == 0) {
+            return slow_targets[i].inputs;
+        }
+    }
+    return INPUTS_DEFAULT;
+}
+
+static void read_corpus(const char *target)
 {
     char dir[256];
-    const char *name = strrchr(program, '_');
 
-    CHECK(name != NULL);
-    (void)snprintf(dir, sizeof dir, "tests/fuzz/corpus/%s", name + 1);
+    (void)snprintf(dir, sizeof dir, "tests/fuzz/corpus/%s", target);
     DIR *corpus = opendir(dir);
     const struct dirent *file = NULL;
     CHECK(corpus != NULL);
@@ -140,8 +156,11 @@ static void on_death(int number)
 int main(int argc, char **argv)
 {
     uint64_t number = 0;
+    const char *underscore = strrchr(argv[0], '_');
 
-    read_corpus(argv[0]);
+    CHECK(underscore != NULL);
+    const char *target = underscore + 1;
+    read_corpus(target);
     if (argc == 2) {
         CHECK(parse_u64(argv[1], 0, UINT64_MAX, &number) == ERR_OK);
         try_input(number);
@@ -153,7 +172,7 @@ int main(int argc, char **argv)
     (void)signal(SIGFPE, on_death);
     (void)puts("1..1");
     (void)fflush(stdout);
-    for (uint64_t end = clock_monotonic_ms() + TRY_MS; clock_monotonic_ms() < end; number++) {
+    for (uint64_t inputs = inputs_of(target); number < inputs; number++) {
         try_input(number);
     }
     (void)printf("ok 1 - any_bytes_do_no_harm (%llu inputs, %zu of a corpus)\n",
