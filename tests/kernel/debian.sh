@@ -78,10 +78,12 @@ echo o >/proc/sysrq-trigger
 INIT
 chmod +x "$work/init"
 mkdir "$work/tmp"
+touch "$work/tap" "$work/errors" # A kernel that does not boot writes neither.
+gcc -std=gnu11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -shared -fPIC -o "$work/registers.so" tests/kernel/registers.c
 # Each system call inside switches between two processes outside, which is cheaper if both use the same processor.
 processor=$(cut -d ' ' -f 39 /proc/self/stat)
-TMPDIR=$work/tmp HOME=$work taskset -c "$processor" "$kernel" mem=2G rootfstype=hostfs rootflags=/ ro init="$work/init" \
-    con=null con0=null,fd:1 ssl=null quiet </dev/null >"$work/console" 2>&1 &
+TMPDIR=$work/tmp HOME=$work LD_PRELOAD=$work/registers.so taskset -c "$processor" "$kernel" mem=2G rootfstype=hostfs rootflags=/ ro \
+    init="$work/init" con=null con0=null,fd:1 ssl=null quiet </dev/null >"$work/console" 2>&1 &
 machine=$!
 trap 'kill "$machine" 2>/dev/null || true; rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM
@@ -89,7 +91,8 @@ wait "$machine" || true
 cat "$work/tap"
 cat "$work/errors" >&2
 if [ ! -s "$work/status" ]; then
-    tail -n 20 "$work/console" >&2
+    echo "debian.sh: the kernel has ended before the tests; its console said:" >&2
+    tail -n 100 "$work/console" >&2
     exit 1
 fi
 exit "$(cat "$work/status")"
