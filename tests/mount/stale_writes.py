@@ -198,8 +198,7 @@ def full_disk(world):
     for fd in daemon, shell:
         os.write(fd, b'one\n')
         os.fsync(fd)
-    with world.full_disk():
-        wait_until(lambda: error_of(write, f'{world.near.root}/probe', b'x', 'ab') == errno.ENOSPC, 'the disk is full')
+    with world.known_full_disk(f'{world.near.root}/probe'):
         os.write(daemon, b'two\n')
         wait_until(lambda: b'event=write_postponed' in read(f'{host.root}.log'), 'the append is kept')
         assert read(f'{host.root}/daemon') == b'one\n'
@@ -217,8 +216,7 @@ def unlock_on_full_disk(world):
     os.write(log, b'one\n')
     os.fsync(log)
     os.symlink('holder', f'{host.root}/locks/link')
-    with world.full_disk():
-        wait_until(lambda: error_of(write, f'{world.near.root}/probe', b'x', 'ab') == errno.ENOSPC, 'the disk is full')
+    with world.known_full_disk(f'{world.near.root}/probe'):
         os.write(log, b'under the lock\n')
         os.unlink(f'{host.root}/locks/link')
         assert host.status('unpublished') == '0'
@@ -235,8 +233,7 @@ def close_beside_unlock(world):
                                 'os.close(fd)'), stderr=subprocess.PIPE)
     wait_for_word('locked')
     wait_for_word('opened')
-    with world.full_disk():
-        wait_until(lambda: error_of(write, f'{world.near.root}/probe', b'x', 'ab') == errno.ENOSPC, 'the disk is full')
+    with world.known_full_disk(f'{world.near.root}/probe'):
         host.link.stall()
         sends(host, write, f'{T}/write', b'')
         for word in 'unlock', 'close':
@@ -258,8 +255,7 @@ def close_with_lock(world):
     other = os.open(f'{host.root}/log', os.O_WRONLY | os.O_APPEND)
     os.write(other, b'first')  # A first write would wait for the leader.
     os.fsync(other)
-    with world.full_disk():
-        wait_until(lambda: error_of(write, f'{world.near.root}/probe', b'x', 'ab') == errno.ENOSPC, 'the disk is full')
+    with world.known_full_disk(f'{world.near.root}/probe'):
         host.link.stall()
         sends(host, write, f'{T}/write', b'')
         os.write(other, b'other')
@@ -415,8 +411,7 @@ def output_on_full_disk(world):
             'outer': start(host, f"{BIN}/quorumctl lock b -- sh -c 'echo new; {script}' outer >outer 2>/dev/null; exit")}
     for name in jobs:
         wait_for_word(name)
-    with world.full_disk():
-        wait_until(lambda: error_of(write, f'{world.near.root}/probe', b'x', 'ab') == errno.ENOSPC, 'the disk is full')
+    with world.known_full_disk(f'{world.near.root}/probe'):
         write(f'{T}/go', b'')
         assert {name: job.wait(PATIENCE) for name, job in jobs.items()} == {'inner': 125, 'outer': 125}
 
