@@ -9,12 +9,7 @@ cd "$(dirname "$0")/.."
 
 release=$(<tests/last_release)
 # The files of those subjects, by their paths in that release.
-subjects=(
-    cluster/{copy_rights,du,history,hosts,import_export,join,keys,limits,put,remove,renamed_host,restore,setup} mount/{ctl_links,relay}
-    cluster/{cron,elect,lock,register} mount/{counter,examples,job_cases,lifetimes,lock,script_locks,stop_jobs}
-    cluster/{backends,host_files,redis,reload,services,templates,watch}
-    cluster/{deploy,rollback,rollout,secrets} mount/{deploying,rollouts}
-)
+subjects=(tests/{ctl,locks,agent,deploy}/ tests/packaging/examples)
 accepted=$PWD/tests/previous_release.txt
 : "${NEW_BIN:=$PWD/build/release/bin}"
 make -s -j"$(nproc)" all
