@@ -16,6 +16,7 @@
  *     sim_check.c                           invariants of the replicas
  *     sim_scene.c                           slow disks and links, with checks of progress
  *     sim_scene_sessions.c, sim_zk_client.c scenes with ZooKeeper sessions
+ *     sim_scene_leaders.c                   scenes of a change of leader
  *     sim_scene_space.c                     scenes of small and full disks
  *     sim_scene_bits.c, sim_bits.c          scenes of bad bits; bad rows and scrubs
  *     sim_restore.c                         restores of all data directories from older copies
@@ -193,11 +194,15 @@ bool sim_scene_draw(struct sim *sim);
 uint64_t sim_scene_seed(size_t at);
 struct sim_node *sim_scene_leader(struct sim *sim); /* NULL: none */
 uint64_t sim_scene_played_us(const struct sim *sim);
+/* Breaks the node's connections to the other replicas, which notice that at once, and lets no further message pass. */
+void sim_scene_cut_off(struct sim *sim, struct sim_node *node);
 
 #define SIM_SESSION_SCRIPTS 5u
 extern const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS]; /* sim_scene_sessions.c */
 #define SIM_SPACE_SCRIPTS 8u
 extern const struct sim_script sim_space_scripts[SIM_SPACE_SCRIPTS]; /* sim_scene_space.c */
+#define SIM_LEADER_SCRIPTS 2u
+extern const struct sim_script sim_leader_scripts[SIM_LEADER_SCRIPTS]; /* sim_scene_leaders.c */
 /* These scenes have their own range of seeds, which plays them in turn. */
 #define SIM_BITS_SEED    UINT64_C(1000000)
 #define SIM_BITS_SEEDS   100000u

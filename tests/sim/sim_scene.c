@@ -45,6 +45,16 @@ uint64_t sim_scene_played_us(const struct sim *sim)
     return sim->now_us - BEGIN_US;
 }
 
+void sim_scene_cut_off(struct sim *sim, struct sim_node *node)
+{
+    for (size_t i = 0; i < sim->node_count; i++) {
+        if (&sim->node[i] != node) {
+            sim->cut[i][node->id - 1] = sim->cut[node->id - 1][i] = true;
+            sim_net_break(sim, node, &sim->node[i]);
+        }
+    }
+}
+
 static uint64_t new_leaders(const struct sim *sim)
 {
     return omap_count(sim->known.leaders) - sim->scene.leaders;
@@ -220,11 +230,8 @@ static void isolate_leader(struct sim *sim, void *arg)
     (void)arg;
     sim->scene.victim = leader;
     sim->scene.loses_entries = true;
-    for (size_t i = 0; leader != NULL && i < sim->node_count; i++) {
-        if (&sim->node[i] != leader) {
-            sim->cut[i][leader->id - 1] = sim->cut[leader->id - 1][i] = true;
-            sim_net_break(sim, leader, &sim->node[i]);
-        }
+    if (leader != NULL) {
+        sim_scene_cut_off(sim, leader);
     }
     sim_at(sim, sim->now_us + SIM_SECOND_US + sim_random(sim, SIM_SECOND_US), return_leader, NULL);
 }
@@ -398,7 +405,7 @@ static const struct sim_script scripts[] = {
 };
 
 #define OWN_SCRIPTS (sizeof scripts / sizeof scripts[0])
-#define SCRIPTS     (OWN_SCRIPTS + SIM_SPACE_SCRIPTS + SIM_SESSION_SCRIPTS)
+#define SCRIPTS     (OWN_SCRIPTS + SIM_LEADER_SCRIPTS + SIM_SPACE_SCRIPTS + SIM_SESSION_SCRIPTS)
 
 static const struct sim_script *script_at(size_t at)
 {
@@ -406,6 +413,10 @@ static const struct sim_script *script_at(size_t at)
         return &scripts[at];
     }
     at -= OWN_SCRIPTS;
+    if (at < SIM_LEADER_SCRIPTS) {
+        return &sim_leader_scripts[at];
+    }
+    at -= SIM_LEADER_SCRIPTS;
     return at < SIM_SPACE_SCRIPTS ? &sim_space_scripts[at]
                                   : &sim_session_scripts[at - SIM_SPACE_SCRIPTS];
 }
