@@ -27,7 +27,8 @@ trap 'exit 0' INT TERM HUP
 while :; do
     # shellcheck disable=SC2016 # to be expanded by the inner shell
     quorumctl elect "$folder" -- sh -c '
-        echo "$QUORUMFS_FENCE" >"$1/fence" || exit 1
+        # A redirection follows links, so it gets a name that nobody can guess.
+        new=$(mktemp -u "$1/.fence.XXXXXX") && echo "$QUORUMFS_FENCE" >"$new" && mv -fT "$new" "$1/fence" || exit 1
         shift
         exec "$@"
     ' leader "$folder" "$@" &

@@ -475,6 +475,10 @@ SCRIPT
     drop_last_line postfix/master.cf
     deploy postfix
     both_print '*second*' "$ask"
+    at 1 ln -s /root/planted /srv/postfix/access.db
+    run -3 deploy postfix
+    [[ $output == *'leads out of /etc/postfix'* ]]
+    on_both 'test ! -e /root/planted'
 }
 
 @test "PostgreSQL reads a private file under two user ids, and refuses a wrong setting and a wrong pg_hba.conf" {

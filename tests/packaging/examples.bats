@@ -243,3 +243,22 @@ kill_service() { kill -9 "$(program_of "$(pgrep -P "$1")")"; }
     work-queue.sh put "$A/jobs" later
     wait_for 10 grep -q later "$T/later"
 }
+
+@test "no example follows a link in the tree to a local file, even if the link appears while it runs" {
+    echo secret >"$T/local"
+    fails_with 'symbolic link' cron-once.sh "$A/job" ln -sf "$T/local" "$A/job"
+    run -1 rolling-restart.sh "$A/web" 1 "ln -s $T/local $A/web.failed; false" true
+    has "$A/web.failed" "failed at $(uname -n)"
+    ln -sf "$T/local" "$A/web.failed"
+    run -1 rolling-restart.sh "$A/web" 1 true true
+    [[ $output != *secret* ]]
+    mkdir "$A/election" "$A/services"
+    ln -s /dev/null "$A/services/one"
+    fails_with 'not a regular file' service-register.sh "$A/services" one data true
+    ln -s "$T/local" "$A/election/fence"
+    in_background leader.sh "$A/election" sh -c 'touch "$T/leads"; exec sleep 1000'
+    wait_for 20 test -e "$T/leads"
+    kill $!
+    ends_with 0 $!
+    has "$T/local" secret
+}

@@ -34,9 +34,9 @@ spec:
           env:
             - name: SERVERS
               value: quorumfs-0.quorumfs.quorumfs,quorumfs-1.quorumfs.quorumfs,quorumfs-2.quorumfs.quorumfs
-            # Put your application's check here. It must read only $QUORUMFS_DIR.
+            # Put your application's check here. It must read only $QUORUMFS_DIR, and follow no link there.
             - name: CHECK
-              value: grep -q '^greeting = ' "$QUORUMFS_DIR/shop.conf"
+              value: test ! -L "$QUORUMFS_DIR/shop.conf" && grep -q '^greeting = ' "$QUORUMFS_DIR/shop.conf"
           # The agent wants its secrets with the mode 600, which a volume cannot give to a user other than root.
           command:
             - sh
