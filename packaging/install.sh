@@ -21,10 +21,11 @@ files()
     echo "$BUILD/bin/quorumfs bin/quorumfs"
     echo "$BUILD/bin/quorumctl bin/quorumctl"
     echo "packaging/watches/quorumfs-reload bin/quorumfs-reload"
+    echo "packaging/watches/quorumfs-backends bin/quorumfs-backends"
     for page in packaging/man/*; do
         echo "$page share/man/man${page##*.}/${page##*/}"
     done
-    for program in quorumctl quorumd quorumfs; do # bash loads completions by program name
+    for program in quorumctl quorumd quorumfs quorumfs-backends; do # bash loads completions by program name
         echo "packaging/completion/quorumfs.bash share/bash-completion/completions/$program.bash"
     done
     for example in packaging/quorumd.conf.example packaging/examples/*; do

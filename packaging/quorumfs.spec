@@ -83,6 +83,7 @@ systemd-sysusers quorumfs-server.conf
 %doc docs/CHANGELOG.md
 %{_bindir}/quorumctl
 %{_bindir}/quorumfs
+%{_bindir}/quorumfs-backends
 %{_bindir}/quorumfs-reload
 %dir %{_datadir}/quorumfs
 %{_datadir}/quorumfs/watches
@@ -95,10 +96,13 @@ systemd-sysusers quorumfs-server.conf
 %{_unitdir}/quorumfs-watch@.service
 %{_prefix}/lib/systemd/system-generators/quorumfs-generator
 %{_mandir}/man1/quorumctl.1*
+%{_mandir}/man1/quorumfs-backends.1*
 %{_mandir}/man1/quorumfs-reload.1*
+%{_mandir}/man1/work-queue.sh.1*
 %{_mandir}/man8/quorumfs.8*
 %{_datadir}/bash-completion/completions/quorumctl.bash
 %{_datadir}/bash-completion/completions/quorumfs.bash
+%{_datadir}/bash-completion/completions/quorumfs-backends.bash
 %{_datadir}/doc/%{name}/README.md
 %{_datadir}/doc/%{name}/docs
 %{_datadir}/doc/%{name}/examples

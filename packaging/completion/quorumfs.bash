@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Completion of quorumctl, quorumd and quorumfs for bash: commands, options, mount options, and paths of
+# Completion of the programs of quorumfs for bash: commands, options, mount options, and paths of
 # the tree. Commands and options come from the --help of the installed program, so this file needs no list of them.
 
 # _quorumfs_help PROGRAM [COMMAND]: prints the items in the first column of the help, one per line: "-w SECONDS",
@@ -85,7 +85,7 @@ _quorumfs()
         fi
         ;;
     :*)
-        if [[ $1 == *quorumctl && $arguments -eq 0 ]]; then
+        if [[ ($1 == *quorumctl || $1 == *quorumfs-backends) && $arguments -eq 0 ]]; then
             [ "$command" != help ] || help=$(_quorumfs_help "$1")
             mapfile -t COMPREPLY < <(compgen -W "$(grep -v '^-' <<<"$help")" -- "$word")
         fi
@@ -99,4 +99,4 @@ _quorumfs()
     fi
 }
 
-complete -F _quorumfs quorumctl quorumd quorumfs
+complete -F _quorumfs quorumctl quorumd quorumfs quorumfs-backends

@@ -70,6 +70,7 @@ long_options() { sed -nE 's/^ +(-., )?(--[a-z-]+).*/\2/p' | sort; }
 
 @test "the right words are offered after an option, a command or a comma" {
     [ "$(offers "quorumctl members pro")" = promote ]
+    [ "$(QUORUMFS_BIN=packaging/watches offers "quorumfs-backends ha")" = haproxy ]
     [ "$(offers "quorumctl session ")" = "$(printf 'kill\nls')" ]
     [ "$(offers "quorumctl --server 127.0.0.1:2181 mem")" = members ]
     [ -z "$(offers "quorumctl members --wait ")" ]
