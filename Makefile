@@ -89,7 +89,7 @@ mixed-tests:
 
 # These variables make a stage test less or something else, so its result names them.
 soak: export SOAK_SETTINGS := $(strip $(foreach name,ONLY SECONDS SEED SUBJECTS SAN PGO,$(if $($(name)),$(name)=$($(name)))))
-soak: ## run the slow tests that have not passed on this commit yet (or STAGES='name ...')
+soak: ## run the slow tests of a release that have not passed yet (or STAGES='gate stage ...')
 	@packaging/deps.sh soak
 	@tests/soak.sh $(STAGES)
 
@@ -154,16 +154,14 @@ analyze: ## run gcc's analyzer on the programs; prints warnings
 		$(SOURCES_ctl) $(MAINS); do echo "  CHECK $$file"; \
 		gcc $(C_FLAGS) -fanalyzer -c -o /dev/null $$file || exit 1; done
 
-fuzz: ## run each fuzzer for FUZZ_SECONDS=10
+fuzz: ## run each fuzzer for FUZZ_SECONDS=10, or on FUZZ_RUNS=n inputs of a fixed seed
 	@packaging/deps.sh test
-	@$(MAKE) CC=clang SAN=address,undefined FUZZ=1 FUZZ_SECONDS=$(FUZZ_SECONDS) fuzzers
+	@$(parallel) --output-sync CC=clang SAN=address,undefined FUZZ=1 fuzzers
 
-fuzzers: $(FUZZERS)
-	@test -n "$(FUZZERS)" || { echo "no tests/fuzz/fuzz_*.c" >&2; exit 1; }
-	@for fuzzer in $(FUZZERS); do name=$${fuzzer##*/fuzz_}; mkdir -p $(BUILD)/corpus/$$name; \
-		seeds=tests/fuzz/corpus/$$name; test -d $$seeds || seeds=; \
-		echo "== fuzz_$$name"; $$fuzzer -max_total_time=$(FUZZ_SECONDS) -print_final_stats=1 \
-		-artifact_prefix=$(BUILD)/$$name- $(BUILD)/corpus/$$name $$seeds || exit 1; done
+fuzzers: $(FUZZERS:$(BUILD)/tests/fuzz/fuzz_%=run-fuzzer-%)
+
+run-fuzzer-%: $(BUILD)/tests/fuzz/fuzz_%
+	@FUZZ_SECONDS=$(FUZZ_SECONDS) tests/fuzz/run.sh $*
 
 bench: ## run the benchmarks; results go to stdout
 	@packaging/deps.sh bench

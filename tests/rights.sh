@@ -35,7 +35,9 @@ for setting; do
     user*) chown -R nobody: . ;;
     *) chown -R 0:0 . ;;
     esac
-    tests/restricted.py "$setting" env -i PATH=/usr/bin:/usr/sbin HOME="$PWD/build" PORT="$port" \
+    only=
+    [[ $setting != *-fuse ]] || only=.bats # FUSE makes no difference to unit tests and simulators.
+    tests/restricted.py "$setting" env -i ONLY="$only" PATH=/usr/bin:/usr/sbin HOME="$PWD/build" PORT="$port" \
         bash -eo pipefail "$work/newcomer" || status=1
 done
 exit "$status"

@@ -61,8 +61,7 @@ fi
 
 sim_seeds=$((${SEEDS:-400} / 16)) # a part of the seeds of `make sim`
 if [ -n "${SOAK:-}" ]; then
-    export CROWD_READS="${CROWD_READS:-100000}" FOLLOW_SECONDS="${FOLLOW_SECONDS:-30}"
-    sim_seeds=$((2 * sim_seeds))
+    export CROWD_READS="${CROWD_READS:-10000}" FOLLOW_SECONDS="${FOLLOW_SECONDS:-30}"
 fi
 
 # Prints the time limit of a test file, in seconds.

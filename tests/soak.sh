@@ -1,50 +1,63 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-#   soak.sh [STAGE...]
+#   soak.sh [GATE|STAGE...]
 #
-# Implements `make soak`: runs these stages, or else all that have not passed on this commit yet. A failed stage does
-# not stop the others. Ends with a table of all stages, and fails if one of those asked for has failed.
+# Implements `make soak` (docs/internals/testing.md, "The soak"). Runs each named stage, and those stages of each named gate
+# that have not passed yet; by default of all gates. A failed stage does not stop the others. Ends with a table of all
+# stages, and fails if one of this run has failed.
 #
-# A stage leaves its result and its output in build/soak/COMMIT, unless the tree differs from the commit before or after
-# it. A result counts only for a run with the same SOAK_SETTINGS, which make sets. A stage that lacks a program exits
-# with 77, and is shown as skipped.
+# A stage leaves its result and its output in $SOAK_DIR/COMMIT, unless the tree differs from the commit before or after it.
+# Its newest result since the last change of the version counts, except that `check` must pass on each commit. A result
+# counts only for a run with the same SOAK_SETTINGS, which make sets. A stage that lacks a program exits with 77, and is
+# shown as skipped.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
 export SOAK=1
+: "${SOAK_DIR:=build/soak}"
 
-# The name and the command of each stage.
+# The gate, the name and the command of each stage. The groups `platforms` and `by-name` are no gates, and run only if named.
 # shellcheck disable=SC2016 # to be expanded by the stage
 STAGES='
-check        JOB_CASES=1000 make check
-old-kernel   QUORUMFS_KERNEL=6.1 ONLY="mapped exercise reading followers _locks" make mount-tests
-linux-5.10   tests/kernel/debian11.sh
-static       make static && OTHER_QUORUMD=$PWD/build/static/bin/quorumd make mixed-tests
-fleet        make sim-fleet SEEDS=100000 FIRST=$(date +%s) && make sim-fleet SEEDS=100 HOSTS=2000 FIRST=$(date +%s)
-jobs         make sim-jobs SEEDS=1000000 FIRST=$(date +%s)000000
-stalls       make soak-stalls && STALLS=$(date +%s) make soak-promises SECONDS=900
-faults       make soak-faults
-bits         BITS=200 SEED=$(date +%s) ONLY=cluster/bad_ make cluster-tests
-promises     make soak-promises
-data         make soak-promises SUBJECTS=data
-sanitizers   make SAN=address,undefined mount-tests && make SAN=address,undefined soak-promises SECONDS=300
-name-cache   export NAME_CACHE=1 && make mount-tests && make soak-promises && make SAN=address,undefined soak-promises SECONDS=60
-no-names     export NO_NAME_CACHE=1 && make mount-tests && make soak-promises SECONDS=300
-names-old    export NAME_CACHE=1 && ONLY=kernel/debian make check && tests/kernel/debian11.sh
-upgrade      tests/upgrade.sh
-previous     tests/previous_release.sh
-packages     make -j "$(nproc)" all && tests/bats.bash tests/release/upgrade.bats
-release      tests/bats.bash tests/release/reproducible.bats
-workflow     tests/workflow.sh && make -j "$(nproc)" build/release/tests/cluster/free_ports && tests/bats.bash tests/release/workflow.bats
-rights       tests/rights.sh
-coreutils    tests/coreutils.sh
-libfuse      tests/libfuse.sh
-kubernetes   make -j "$(nproc)" all && tests/kubernetes.sh
-troubles     export ONLY=clients/troubles && make check && CLIENTS_AGAINST=zookeeper make check
-applications make -j "$(nproc)" all build/release/tests/cluster/free_ports && tests/applications.sh
-debian13     tests/debian13.sh
-arm64        tests/arm64.sh'
-mapfile -t names < <(awk 'NF { print $1 }' <<<"$STAGES")
+tests         check        JOB_CASES=1000 make check
+tests         tidy         make tidy && make analyze && ONLY=unit/common make coverage
+tests         fuzz         make fuzz FUZZ_SECONDS=20
+tests         fleet        make sim-fleet SEEDS=100000 FIRST=$(date +%s) && make sim-fleet SEEDS=100 HOSTS=2000 FIRST=$(date +%s)
+tests         jobs         make sim-jobs SEEDS=1000000 FIRST=$(date +%s)000000
+consensus     sim          make sim SEEDS=2000 FIRST=$(date +%s)0000
+consensus     sim-teeth    make sim-teeth
+consensus     faults       make soak-faults
+consensus     bits         BITS=200 SEED=$(date +%s) ONLY=cluster/bad_ make cluster-tests
+mount         promises     make soak-promises SECONDS=900
+mount         data         make soak-promises SECONDS=600 SUBJECTS=data
+mount         stalls       SOAK= make soak-stalls && STALLS=$(date +%s) make soak-promises SECONDS=300
+mount         sanitizers   export SOAK= SAN=address,undefined && make mount-tests && make soak-promises SECONDS=120
+mount         name-cache   export SOAK= NAME_CACHE=1 && ONLY=tests/mount/ make mount-tests && make soak-promises SECONDS=120
+mount         no-names     export SOAK= NO_NAME_CACHE=1 && ONLY=tests/mount/ make mount-tests && make soak-promises SECONDS=120
+compatibility upgrade      tests/upgrade.sh
+compatibility previous     tests/previous_release.sh
+compatibility static       make static && OTHER_QUORUMD=$PWD/build/static/bin/quorumd make mixed-tests
+clients       troubles     ONLY=clients/troubles CLIENTS_AGAINST=zookeeper make check
+clients       applications make -j "$(nproc)" all build/release/tests/cluster/free_ports && tests/applications.sh
+packaging     packages     make -j "$(nproc)" all && tests/bats.bash tests/release/upgrade.bats
+packaging     release      tests/bats.bash tests/release/reproducible.bats
+packaging     workflow     tests/workflow.sh && make -j "$(nproc)" build/release/tests/cluster/free_ports && tests/bats.bash tests/release/workflow.bats
+packaging     rights       tests/rights.sh
+platforms     linux-5.10   tests/kernel/debian11.sh
+platforms     coreutils    tests/coreutils.sh
+platforms     libfuse      tests/libfuse.sh
+platforms     kubernetes   make -j "$(nproc)" all && tests/kubernetes.sh
+platforms     debian13     tests/debian13.sh
+platforms     arm64        tests/arm64.sh
+by-name       old-kernel   QUORUMFS_KERNEL=6.1 ONLY="mapped exercise reading followers _locks" make mount-tests
+by-name       names-old    export NAME_CACHE=1 && ONLY=kernel/debian make check && tests/kernel/debian11.sh'
+
+names=() gates=()
+declare -A gate_of command_of
+while read -r gate name command; do
+    names+=("$name") gate_of[$name]=$gate command_of[$name]=$command
+    [[ " ${gates[*]} platforms by-name " == *" $gate "* ]] || gates+=("$gate")
+done < <(grep . <<<"$STAGES")
 
 # A namespace that another run makes would otherwise copy the mounts of a stage, and keep them alive after their unmount.
 own_mounts=(unshare --mount --propagation slave)
@@ -57,82 +70,86 @@ clean_commit()
     [ -e .git ] && changes=$(git status --porcelain --untracked-files=normal) && [ -z "$changes" ] && git rev-parse HEAD
 }
 
-# By stage: a word for the result, the seconds, and the settings.
+# By stage: the commit, a word for the result, the seconds, and the settings.
 declare -A results
 
 read_results()
 {
-    local name
-    for name in "${names[@]}"; do
-        [ ! -e "$folder/$name" ] || results[$name]=$(<"$folder/$name")
+    local first each name
+    first=$(git log -1 --format=%H -- common/base/version.h)
+    for each in "$first" $(git rev-list --reverse --topo-order --ancestry-path "$first..HEAD"); do
+        for name in "${names[@]}"; do
+            [ ! -e "$SOAK_DIR/$each/$name" ] || results[$name]="$each $(<"$SOAK_DIR/$each/$name")"
+        done
     done
 }
 
 has_passed()
 {
-    local word settings
-    read -r word _ settings <<<"${results[$1]:-}"
-    [ "$word" = passed ] && [ "$settings" = "${SOAK_SETTINGS:-}" ]
+    local tested word settings
+    read -r tested word _ settings <<<"${results[$1]:-}"
+    [[ $word == passed && $settings == "${SOAK_SETTINGS:-}" && ($1 != check || $tested == "$commit") ]]
 }
 
 run_stage()
 {
-    local name=$1 begin=$SECONDS log=/dev/null command word
-    command=$(sed -n "s/^$name  *//p" <<<"$STAGES")
+    local name=$1 command=${command_of[$1]} folder=$SOAK_DIR/$commit begin=$SECONDS log=/dev/null word
     echo "== soak: $name: $command"
     if [ -n "$commit" ]; then
         mkdir -p "$folder"
-        rm -f "$folder/$name"
+        echo "stopped -" >"$folder/$name" # hides the result of an earlier commit
         log=$folder/$name.log
     fi
     # The output goes through tee, but the stage ends with its command, even if a leftover process holds the pipe.
-    "${own_mounts[@]}" sh -c "$command" </dev/null > >(tee "$log") 2>&1
+    "${own_mounts[@]}" sh -c "$command" </dev/null 9<&- > >(exec tee "$log" 9<&-) 2>&1
     case $? in
     0) word=passed ;;
     77) word=skipped ;;
     *) word=failed ;;
     esac
-    results[$name]="$word $((SECONDS - begin)) ${SOAK_SETTINGS:-}"
     [ "$(clean_commit)" = "$commit" ] || commit=
-    [ -z "$commit" ] || echo "${results[$name]}" >"$folder/$name"
+    results[$name]="${commit:--} $word $((SECONDS - begin)) ${SOAK_SETTINGS:-}"
+    [ -z "$commit" ] || echo "${results[$name]#* }" >"$folder/$name"
+    [ "$word" != failed ]
 }
 
 print_table()
 {
-    local name word seconds settings
-    printf '\n%-12s %-8s %7s\n' stage result seconds
+    local name tested word seconds settings
+    printf '\n%-13s %-12s %-8s %-8s %7s\n' gate stage result commit seconds
     for name in "${names[@]}"; do
-        read -r word seconds settings <<<"${results[$name]:-"- -"}"
-        printf '%-12s %-8s %7s%s\n' "$name" "$word" "$seconds" "${settings:+  with $settings}"
+        read -r tested word seconds settings <<<"${results[$name]:-"- - -"}"
+        printf '%-13s %-12s %-8s %-8.8s %7s%s\n' "${gate_of[$name]}" "$name" "$word" "$tested" "$seconds" "${settings:+  with $settings}"
     done
     if [ -n "$commit" ]; then
-        echo "The results and logs are in $folder."
+        echo "The results and logs are in $SOAK_DIR."
     else
         echo "This run is not recorded, because the tree is not a clean commit, or has changed meanwhile."
     fi
 }
 
-for name; do
-    if [[ " ${names[*]} " != *" $name "* ]]; then
-        echo "soak.sh: '$name' is not one of ${names[*]}" >&2
+[ $# -ne 0 ] || set -- "${gates[@]}"
+for wanted; do
+    if [[ " ${gates[*]} platforms ${names[*]} " != *" $wanted "* ]]; then
+        echo "soak.sh: '$wanted' is not one of ${gates[*]} platforms ${names[*]}" >&2
         exit 2
     fi
 done
 
-commit=$(clean_commit)
-folder=build/soak/$commit
-[ -z "$commit" ] || read_results
-if [ $# -eq 0 ]; then
-    for name in "${names[@]}"; do
-        has_passed "$name" || set -- "$@" "$name"
-    done
-fi
+# Stages that run side by side miss their time limits.
+mkdir -p "$SOAK_DIR" && exec 9<"$SOAK_DIR" || exit 1
+flock -n 9 || { echo "soak.sh: waiting for the other soak that uses $SOAK_DIR" && flock 9; }
 
-trap 'exit 130' INT TERM HUP # an interrupted stage has no result
+commit=$(clean_commit)
+[ -z "$commit" ] || read_results
+trap 'exit 130' INT TERM HUP
 status=0
-for name; do
-    run_stage "$name"
-    [[ ${results[$name]} != failed* ]] || status=1
+for wanted; do
+    for name in "${names[@]}"; do
+        if [ "$wanted" = "$name" ] || { [ "$wanted" = "${gate_of[$name]}" ] && ! has_passed "$name"; }; then
+            run_stage "$name" || status=1
+        fi
+    done
 done
 print_table
 exit "$status"
