@@ -14,8 +14,6 @@
 
 #define LOOK_MS      30000u /* systemctl itself gives up after 25 s */
 #define UNIT_POLL_MS 250u
-#define PROBE_MS_MIN 5000u /* a probe may take as long as --health-interval, within these bounds */
-#define PROBE_MS_MAX 30000u
 #define JOURNAL_NS_MAX \
     (INT64_C(60) * 1000000000) /* a busy service may have logged a lot since its reload */
 #define LAST_LINES "Its last lines:\n"
@@ -359,9 +357,8 @@ static enum probe run_health_check(struct service *service)
 {
     const struct watch_options *options = service->context->options;
     struct shell *shell = &service->shell;
-    uint64_t limit_ms = MIN(MAX(options->health_interval_ms, PROBE_MS_MIN), PROBE_MS_MAX);
 
-    shell->timeout_ms = options->timeout_ms != 0 ? MIN(options->timeout_ms, limit_ms) : limit_ms;
+    shell->timeout_ms = health_limit_ms(options->health_interval_ms, options->timeout_ms);
     /* A value such as "active" must not change what systemctl says through this shell. */
     shell->secrets = service->context->secrets;
     int status = shell_run(shell, options->health, /* captures */ true);

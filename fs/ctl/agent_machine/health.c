@@ -5,7 +5,18 @@
  */
 #include "fs/ctl/agent_machine/health.h"
 
+#include <sys/param.h>
+
 #define FAILURES_MAX 2u
+#define PROBE_MS_MIN 5000u /* a probe may take as long as --health-interval, within these bounds */
+#define PROBE_MS_MAX 30000u
+
+uint64_t health_limit_ms(uint64_t interval_ms, uint64_t timeout_ms)
+{
+    uint64_t limit_ms = MIN(MAX(interval_ms, PROBE_MS_MIN), PROBE_MS_MAX);
+
+    return timeout_ms != 0 ? MIN(timeout_ms, limit_ms) : limit_ms;
+}
 
 bool health_take(struct health *health, enum probe probe, uint64_t now_ms)
 {

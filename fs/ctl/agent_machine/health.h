@@ -7,6 +7,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define HEALTH_INTERVAL_MS_DEFAULT 5000u
+#define HEALTH_INTERVAL_MS_MIN     100u
+
 /* The result of one look at the unit, followed by one run of the health check. */
 enum probe {
     PROBE_HEALTHY,
@@ -42,6 +45,9 @@ struct health {
     enum verdict verdict;
     unsigned failures; /* in a row */
 };
+
+/* Returns how long one health check may run. `timeout_ms` is --command-timeout, or 0. */
+uint64_t health_limit_ms(uint64_t interval_ms, uint64_t timeout_ms);
 
 /* Takes the result of a probe. Returns true if the series needs another one. */
 bool health_take(struct health *health, enum probe probe, uint64_t now_ms);
