@@ -51,7 +51,7 @@ enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err er
     return ctl_failed(ctl);
 }
 
-enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err)
+void ctl_explain(const struct ctl *ctl, const char *path, enum err err, struct buffer *out)
 {
     struct client_status status = {.server = "?"};
     struct buffer reasons = {0};
@@ -80,8 +80,18 @@ enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err)
     } else if (err == ERR_BAD_NAME && path != NULL && path[0] != '/') {
         text = "invalid path: it must begin with / or be inside a mount";
     }
-    enum ctl_exit code = ctl_fail_with(ctl, path, err, text, NULL);
+    (void)buffer_printf(out, "%s", text);
     buffer_done(&reasons);
+}
+
+enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err)
+{
+    struct buffer text = {0};
+
+    ctl_explain(ctl, path, err, &text);
+    enum ctl_exit code = ctl_fail_with(
+        ctl, path, err, text.len != 0 ? (const char *)text.data : err_text(err), NULL);
+    buffer_done(&text);
     return code;
 }
 

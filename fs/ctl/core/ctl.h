@@ -158,6 +158,9 @@ struct command {
 enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
+/* Appends the text that ctl_fail gives the error. */
+void ctl_explain(const struct ctl *ctl, const char *path, enum err err, struct buffer *out);
+
 /* Fails as message_fail does, with the text and the name of the error: "create /a: the node exists (EXISTS)".
  * `path` may be NULL. Returns ctl_failed(ctl). */
 enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err);

@@ -20,6 +20,9 @@ struct family {
     int status;
     int stopped;   /* signal that stopped the program since the last check, or 0 */
     bool is_empty; /* no process of the family is left */
+    /* The running probe (probe.h), or 0. It is reaped here, but is no member: a stuck one must not hold up the next leader. */
+    pid_t probe;
+    int probe_code; /* the exit code of the last one */
 };
 
 /* Makes this process a subreaper. Call before the program is started. */
@@ -27,6 +30,12 @@ void family_begin(struct family *family);
 
 /* Collects the status of all children that have ended or stopped. Call after each SIGCHLD. */
 void family_reap(struct family *family);
+
+/* Collects only the probe. Returns true if none is left. */
+bool family_reap_probe(struct family *family);
+
+/* For a process without a loop: waits a moment for SIGCHLD, which must be blocked, and calls family_reap. */
+void family_pause(struct family *family);
 
 /* Kills the program and its descendants with SIGKILL, and reaps them. If processes remain, call this again at the next
  * SIGCHLD. If `has_all_children` is false, only the program's process group is killed. */

@@ -52,12 +52,26 @@ static enum err campaign(struct electing *electing, struct queue_lock *lock)
     return err == ERR_OK && !queue_holds(keeper, lock) ? ERR_SESSION_EXPIRED : err;
 }
 
+static void resign_if_unhealthy(void *arg)
+{
+    struct keeper *keeper = arg;
+
+    if (prober_is_unhealthy(&keeper->prober)) {
+        message_print(LOG_LEVEL_WARN, keeper->path, "unhealthy: %s; terminating the program",
+                      prober_why(&keeper->prober));
+        keeper_resign(keeper);
+    }
+}
+
 static enum ctl_exit campaign_and_run(struct keeper *keeper)
 {
     struct electing *electing = (struct electing *)keeper;
     struct queue_lock lock;
     enum err err = ERR_SESSION_EXPIRED;
 
+    if (keeper->launcher.had_keeper) {
+        keeper->ctl->timeout_ms = 0; /* The outage that has ended the leadership may go on. */
+    }
     while (err == ERR_SESSION_EXPIRED) {
         err = campaign(electing, &lock);
     }
@@ -114,14 +128,21 @@ static enum ctl_exit show(struct ctl *ctl, struct buffer *path)
 static enum ctl_exit run(struct ctl *ctl)
 {
     struct electing electing = {
-        .keeper = {
-            .ctl = ctl, .needs_session = true, .program = ctl->argv + 1, .work = campaign_and_run}};
+        .keeper = {.ctl = ctl,
+                   .needs_session = true,
+                   .program = ctl->argv + 1,
+                   .work = campaign_and_run,
+                   .prober = {.judged = resign_if_unhealthy, .arg = &electing.keeper}}};
 
-    if (!keeper_take_options(&electing.keeper)) {
+    if (!keeper_take_options(&electing.keeper) ||
+        !prober_take_options(&electing.keeper.prober, ctl)) {
         return CTL_USAGE;
     }
     if (ctl->argc > 1 && !ctl->dashes) {
         return ctl_usage(ctl, "put -- before the program");
+    }
+    if (ctl->argc == 1 && ctl->given[PROBER_HEALTH]) {
+        return ctl_usage(ctl, "missing program after --");
     }
     ctl->is_meant_to_stay = ctl->argc > 1;
     enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
@@ -146,6 +167,14 @@ const struct command command_elect = {
             "QUORUMFS_FENCE.\n"
             "Without a program, print that line; the exit status is 1 if there is no leader.\n"
             "\n"
+            "      --health CMD       if this shell command fails twice in a row, terminate\n"
+            "                         the program, kill it after 20 s, and rejoin the queue\n"
+            "      --health-interval TIME\n"
+            "                         repeat CMD this often (default 5s)\n"
+            "      --command-timeout TIME\n"
+            "                         CMD fails if it runs longer (default and maximum: the\n"
+            "                         interval, but from 5s to 30s)\n"
+            "      --retry TIME       a new leader has this long to pass CMD (default 60s)\n"
             "      --session-timeout TIME\n"
             "                         how long the other candidates wait for a disconnected\n"
             "                         leader (default 10; in a mount, longer than its\n"
@@ -154,12 +183,16 @@ const struct command command_elect = {
             "When the program exits, the next candidate becomes the leader. If quorumctl is\n"
             "about to lose the leadership, it terminates the program before another candidate\n"
             "can lead, and rejoins the queue. If quorumctl is killed, the program is killed\n"
-            "too.\n"
+            "too. The program must stay in the foreground.\n"
             "Exit status: that of the program (128+N: signal N), 122 PATH is a job's lock,\n"
             "123 the leadership was lost after a signal to end, 125 quorumctl failed or the\n"
             "mount lost the output, 126 the program cannot be run, 127 there is no such\n"
             "program.\n",
-    .options = {{KEEPER_TIMEOUT, "session-timeout", true}},
+    .options = {{PROBER_HEALTH, "health", true},
+                {PROBER_INTERVAL, "health-interval", true},
+                {PROBER_TIMEOUT, "command-timeout", true},
+                {PROBER_RETRY, "retry", true},
+                {KEEPER_TIMEOUT, "session-timeout", true}},
     .arguments_min = 1,
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,

@@ -15,6 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/limits.h"
 #include "common/base/logging.h"
@@ -30,9 +31,17 @@
 
 static void kill_all(struct keeper *keeper)
 {
+    prober_stop(&keeper->prober);
     keeper->is_killing = true;
     keeper->ctl->interrupted = true;
     family_kill(&keeper->family);
+}
+
+static void terminate_program(struct keeper *keeper)
+{
+    prober_stop(&keeper->prober);
+    (void)kill(-keeper->family.program, SIGTERM);
+    (void)kill(-keeper->family.program, SIGCONT);
 }
 
 /* True while the keeper must go on guarding processes. */
@@ -64,10 +73,12 @@ static void on_workers_slow(uv_timer_t *timer)
 static void end_workers(struct keeper *keeper)
 {
     int status = keeper->family.status;
-    bool was_asked = keeper->was_asked_to_end || keeper->is_terminating ||
+    bool was_asked = keeper->was_asked_to_end || keeper->termination == TERMINATION_LEASE ||
                      (WIFSIGNALED(status) && WTERMSIG(status) == SIGTERM);
 
-    if (was_asked) {
+    if (keeper->termination == TERMINATION_HEALTH) {
+        keeper->awaits_workers = true; /* They have the rest of the program's time. */
+    } else if (was_asked) {
         keeper->awaits_workers = true;
         (void)uv_timer_start(&keeper->deadline, on_workers_slow, QUIET_MS, /* repeat */ 0);
     } else if (WIFSIGNALED(status)) {
@@ -90,6 +101,9 @@ static void stop_launcher(const struct keeper *keeper, int number)
     const struct launcher *launcher = &keeper->launcher;
     bool had_terminal = launcher->has_terminal;
 
+    if (number == SIGSTOP && keeper->prober.command != NULL) {
+        return; /* The probes take this for a hang, and a stopped launcher could not start over. */
+    }
     if (number == SIGTSTP && !is_job(launcher)) {
         (void)kill(-keeper->family.program, SIGCONT);
         return;
@@ -104,7 +118,7 @@ static void on_child(struct keeper *keeper)
 {
     struct family *family = &keeper->family;
 
-    if (!keeper->running) {
+    if (!keeper->running && keeper->prober.state == PROBER_OFF) {
         return;
     }
     if (keeper->is_killing) {
@@ -118,7 +132,9 @@ static void on_child(struct keeper *keeper)
     }
     if (family->ended) {
         keeper->ctl->interrupted = true;
+        prober_stop(&keeper->prober);
     }
+    prober_collect(&keeper->prober);
     if (family->ended && keeper->needs_session && !keeper->is_killing && !keeper->awaits_workers) {
         end_workers(keeper);
     }
@@ -171,6 +187,9 @@ static void on_signal(uv_signal_t *handle, int number)
     keeper->was_asked_to_end = keeper->was_asked_to_end || launcher_asks_to_end(number);
     if (keeper->was_asked_to_end) {
         atomic_store(&keeper->launcher.shared->lost, false);
+    }
+    if (keeper->was_asked_to_end && keeper->needs_session) {
+        prober_stop(&keeper->prober); /* A leader that is shutting down need not be healthy. */
     }
     /* systemd signals the program too, so its end can be noticed before our own signal. */
     if (number == SIGCHLD || !has_work(keeper)) {
@@ -247,7 +266,7 @@ static void report_loss(struct keeper *keeper)
     } else if (input.is_given_up) {
         why = "its mount now has a longer session_timeout, which only a new session can outlast";
     }
-    keeper->is_terminating = true;
+    keeper->termination = TERMINATION_LEASE;
     (void)message_fail(keeper->path, ERR_LOCK_LOST, "the lock is lost: %s; terminating the program",
                        why);
 }
@@ -267,12 +286,13 @@ static void check_lease(struct keeper *keeper)
     if (state == LEASE_VALID) {
         return;
     }
-    if (!keeper->is_terminating) {
+    if (keeper->termination == TERMINATION_NONE) {
         report_loss(keeper);
-        (void)kill(-keeper->family.program, SIGTERM);
-        (void)kill(-keeper->family.program, SIGCONT);
+        terminate_program(keeper);
     }
-    if (state == LEASE_LOST && !keeper->is_killing) {
+    bool is_overdue =
+        keeper->termination == TERMINATION_HEALTH && input.now_ms >= input.lease_until_ms;
+    if ((state == LEASE_LOST || is_overdue) && !keeper->is_killing) {
         kill_all(keeper);
     }
 }
@@ -402,7 +422,7 @@ static enum ctl_exit exit_code_of(struct keeper *keeper)
     if (keeper->orphaned) {
         return CTL_BROKEN;
     }
-    if (keeper->is_terminating) {
+    if (keeper->termination != TERMINATION_NONE) {
         atomic_store(&keeper->launcher.shared->lost, !keeper->was_asked_to_end);
         return CTL_LOST;
     }
@@ -416,6 +436,7 @@ static void supervise_program(struct keeper *keeper)
 
     keeper->running = true;
     atomic_store(&keeper->launcher.shared->program, family->program);
+    prober_start(&keeper->prober);
     check_lease(keeper); /* The lease might have ended while the program was starting. */
     while (has_work(keeper)) {
         ctl_wait(keeper->ctl, UINT64_MAX);
@@ -520,6 +541,29 @@ enum ctl_exit keeper_run(struct keeper *keeper)
     return code;
 }
 
+void keeper_run_probes(struct keeper *keeper)
+{
+    prober_start(&keeper->prober);
+    while (keeper_stop_code(keeper) == CTL_OK) {
+        ctl_wait(keeper->ctl, UINT64_MAX);
+        keeper->iteration(keeper);
+    }
+    prober_stop(&keeper->prober);
+}
+
+void keeper_resign(struct keeper *keeper)
+{
+    CHECK(keeper->running && keeper->termination == TERMINATION_NONE);
+    keeper->termination = TERMINATION_HEALTH;
+    terminate_program(keeper);
+    (void)uv_timer_start(&keeper->deadline, on_workers_overdue, STOP_GRACE_MS, /* repeat */ 0);
+}
+
+bool keeper_is_ending(const struct keeper *keeper)
+{
+    return keeper_stop_code(keeper) != CTL_OK || keeper->family.ended || keeper->is_killing;
+}
+
 bool keeper_starts_over(const struct keeper *keeper)
 {
     return atomic_load(&keeper->launcher.shared->lost);
@@ -604,10 +648,15 @@ static enum ctl_exit keeper_main(const struct launcher *launcher, void *arg)
     if (!ctl_connect_as(keeper->ctl, &options)) {
         return CTL_BROKEN;
     }
+    err = prober_open(&keeper->prober, &keeper->ctl->loop, &keeper->family);
+    if (err != ERR_OK) {
+        return ctl_fail(keeper->ctl, NULL, err);
+    }
     handles_open(keeper);
     /* Signals that the launcher had blocked are delivered now. */
     (void)sigprocmask(SIG_UNBLOCK, &signals, NULL);
     enum ctl_exit code = keeper->work(keeper);
+    prober_close(&keeper->prober, keeper->ctl);
     /* Closing a signal's handle restores its default action for a moment. */
     (void)sigprocmask(SIG_BLOCK, &signals, NULL);
     handles_close(keeper);

@@ -13,9 +13,17 @@
 #include "fs/ctl/run/descendants.h"
 #include "fs/ctl/run/launcher.h"
 #include "fs/ctl/run/lease_guard.h"
+#include "fs/ctl/run/prober.h"
 
 /* The id of --session-timeout, which has no short option. */
 #define KEEPER_TIMEOUT 1
+
+/* Why the keeper has asked the program to end. */
+enum termination {
+    TERMINATION_NONE,
+    TERMINATION_LEASE,  /* the lease has ended */
+    TERMINATION_HEALTH, /* keeper_resign */
+};
 
 struct keeper {
     /* Set by the command. */
@@ -27,6 +35,7 @@ struct keeper {
     enum ctl_exit (*work)(struct keeper *keeper); /* the command's work within the session */
     /* called after each event while the program runs; may be NULL */
     void (*iteration)(struct keeper *keeper);
+    struct prober prober; /* probes while the program runs */
 
     /* Updated by events from the ensemble. */
     /* Set when the client has (re)attached its session. Code that must notice the next reconnect clears this flag. */
@@ -44,7 +53,7 @@ struct keeper {
     bool running;
     /* set by keeper_begin_cleanup; a signal sets ctl->interrupted only after some seconds */
     bool is_cleaning_up;
-    bool is_terminating;      /* the program was asked to end, because the lease has ended */
+    enum termination termination;
     bool was_asked_to_end;    /* by a signal to quorumctl */
     bool awaits_workers;      /* the program has ended, and its descendants have time to follow */
     bool is_killing;          /* the program and all its descendants are being killed */
@@ -90,6 +99,16 @@ bool keeper_has_lease(const struct keeper *keeper);
  * also waits for the writes to the lock's mount. If they take longer than the session timeout, it ends the process without
  * closing the session. */
 enum ctl_exit keeper_run(struct keeper *keeper);
+
+/* Like keeper_run without a program: probes until keeper_stop_code gives a reason to stop. */
+void keeper_run_probes(struct keeper *keeper);
+
+/* For prober.judged: terminates the program, and kills it with its descendants after STOP_GRACE_MS or at the end of the
+ * lease. keeper_run then ends as after a loss. */
+void keeper_resign(struct keeper *keeper);
+
+/* True if the keeper itself has set ctl->interrupted during keeper_run or keeper_run_probes. */
+bool keeper_is_ending(const struct keeper *keeper);
 
 /* True if keeper_launch with `again` will start over. */
 bool keeper_starts_over(const struct keeper *keeper);

@@ -21,8 +21,6 @@
 #include "fs/ctl/run/mount_writes.h"
 
 #define WAIT_MS_MAX 3600000u /* longest wait for a signal */
-/* The launcher repeats SIGKILL at least this often, until no process of the family is left. */
-#define REAP_MS 100u
 
 #define END_SESSION_MS 3000u /* time to reach the ensemble, before the close begins */
 
@@ -99,14 +97,10 @@ static struct outcome supervise_keeper(const struct launcher *launcher, pid_t ke
 /* Kills the processes that a dead keeper left behind. */
 static void end_program(const struct launcher *launcher, struct family *family)
 {
-    sigset_t set;
-
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGCHLD);
     family->program = atomic_load(&launcher->shared->program);
     family_kill(family);
     while (!family->is_empty) {
-        (void)next_signal(&set, clock_boottime_ms() + REAP_MS);
+        family_pause(family);
         family_kill(family);
     }
     launcher_take_terminal(launcher, family->program);
@@ -251,6 +245,7 @@ enum ctl_exit launcher_run(struct ctl *ctl, const struct launcher_plan *plan)
         struct outcome outcome = supervise_keeper(&launcher, keeper);
         code = exit_code_of(ctl, &launcher, &outcome, &family);
         (void)close(alive_end);
+        launcher.had_keeper = true;
         /* The keeper may have missed the request, while it was frozen or closed its session. */
         if (outcome.end_signal != 0) {
             return launcher.shared->needs_keeper ? (enum ctl_exit)(CTL_SIGNAL + outcome.end_signal)

@@ -45,7 +45,7 @@ struct launcher_shared {
     /* The session timeout that outlasts the mount's (mount_writes_follow), or 0. The next keeper asks for it. */
     _Atomic uint32_t needed_ms;
     atomic_bool needs_keeper; /* the program has not run, because the session was too short */
-    atomic_bool lost;         /* the program was terminated because the lock or nodes were lost */
+    atomic_bool lost;         /* the program was terminated for a lost lock or its health */
 };
 
 struct launcher {
@@ -58,6 +58,7 @@ struct launcher {
     sigset_t mask;      /* signals that were blocked at the start */
     bool ignores_pipe;  /* SIGPIPE was ignored at the start */
     uint32_t writes_ms; /* see struct launcher_plan */
+    bool had_keeper;    /* an earlier keeper has ended, and the command starts over */
     struct launcher_shared *shared;
 };
 

@@ -7,6 +7,7 @@
 #include "common/base/logging.h"
 #include "fs/client/watch.h"
 #include "fs/ctl/core/node.h"
+#include "fs/ctl/core/resolve.h"
 
 /* A watch on a path that another session has taken. */
 struct waiting {
@@ -89,7 +90,18 @@ static enum err check_ephemeral(struct ctl *ctl, const struct buffer *path)
     return err == ERR_NO_NODE ? ERR_OK : err;
 }
 
-static enum err make_once(struct keeper *keeper, struct registration *registration)
+enum err register_resolve(struct ctl *ctl, struct registration *registration)
+{
+    buffer_clear(&ctl->unresolved);
+    enum err err =
+        buffer_printf(&ctl->unresolved, "%s", (const char *)registration->unresolved.data);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return resolve_now(ctl, FOLLOW_PARENTS, /* changes */ true, &registration->path);
+}
+
+enum err register_try(struct ctl *ctl, struct registration *registration)
 {
     const struct node node = {.kind = WIRE__KIND__KIND_FILE,
                               .mode = 0666 & ~node_mask(),
@@ -97,7 +109,7 @@ static enum err make_once(struct keeper *keeper, struct registration *registrati
                               .data = registration->data};
     const struct buffer *path = &registration->path;
     Wire__Answer *answer = NULL;
-    enum err err = node_create(keeper->ctl, AT_PATH(path->data, path->len), &node, &answer);
+    enum err err = node_create(ctl, AT_PATH(path->data, path->len), &node, &answer);
 
     if (err == ERR_OK) {
         registration->ino = answer->attr != NULL ? answer->attr->ino : answer->removed_ino;
@@ -129,7 +141,7 @@ enum err register_make(struct keeper *keeper, struct registration *registration)
     enum err err = ERR_OK;
 
     registration->ino = 0;
-    while ((err = make_once(keeper, registration)) == ERR_EXISTS) {
+    while ((err = register_try(keeper->ctl, registration)) == ERR_EXISTS) {
         err = check_ephemeral(keeper->ctl, &registration->path);
         if (!has_waited && registration->wait_ms_max != 0 && !keeper->running) {
             keeper_limit_wait(keeper, registration->wait_ms_max);
@@ -150,14 +162,24 @@ enum err register_make(struct keeper *keeper, struct registration *registration)
     return err;
 }
 
-void register_remove(struct keeper *keeper, struct registration *registration)
+enum err register_withdraw(struct ctl *ctl, struct registration *registration)
 {
     if (registration->ino == 0) {
-        return;
+        return ERR_OK;
     }
-    enum err err =
-        ctl_ask(keeper->ctl, REQUEST_REMOVE(AT_INO(registration->ino), .owned = true), NULL);
+    enum err err = ctl_ask(ctl, REQUEST_REMOVE(AT_INO(registration->ino), .owned = true), NULL);
     if (err != ERR_OK && err != ERR_NO_NODE && err != ERR_SESSION_EXPIRED) {
+        return err;
+    }
+    registration->ino = 0;
+    return ERR_OK;
+}
+
+void register_remove(struct keeper *keeper, struct registration *registration)
+{
+    enum err err = register_withdraw(keeper->ctl, registration);
+
+    if (err != ERR_OK) {
         message_print(LOG_LEVEL_WARN, (const char *)registration->path.data,
                       "cannot remove the node: %s; it is removed when the session ends",
                       err_text(err));
@@ -167,5 +189,6 @@ void register_remove(struct keeper *keeper, struct registration *registration)
 void register_done(struct registration *registration)
 {
     buffer_done(&registration->path);
+    buffer_done(&registration->unresolved);
     buffer_done(&registration->data);
 }

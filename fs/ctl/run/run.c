@@ -1,23 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl run: runs a program and registers it with ephemeral nodes while it runs.
+ * quorumctl run: runs a program and registers it with ephemeral nodes while it runs, or while it is healthy.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/limits.h"
 #include "common/base/logging.h"
-#include "fs/ctl/core/resolve.h"
-#include "fs/ctl/run/register.h"
+#include "common/host/systemd.h"
+#include "fs/ctl/run/listing.h"
 
 #define WAIT_MS_MAX 1000u /* extra time for the ensemble to expire a session */
 
 struct running {
-    /* must be first: register_and_run and iteration cast its address to this struct */
+    /* must be first: its callbacks cast its address to this struct */
     struct keeper keeper;
     struct registration list[CTL_LIST_MAX];
-    const char *failed; /* the path of the registration that has failed */
-    uint64_t losses;    /* keeper.losses when all nodes were last registered */
+    const char *failed;     /* the path of the registration that has failed */
+    uint64_t losses;        /* keeper.losses when all nodes were last registered */
+    struct listing listing; /* with --health */
 };
 
 /* Creates the nodes of all registrations. After an error, some of the nodes might already exist. */
@@ -61,25 +62,25 @@ static void iteration(struct keeper *keeper)
     }
 }
 
-/* Returns the PATH of PATH[=DATA], which the caller frees, or NULL if memory runs out. */
-static char *path_of(const char *text)
-{
-    return strndup(text, strcspn(text, "="));
-}
-
 static enum err follow_links(struct running *running)
 {
     struct ctl *ctl = running->keeper.ctl;
     enum err err = ERR_OK;
 
     for (size_t i = 0; err == ERR_OK && i < ctl->list_count; i++) {
-        char *path = path_of(ctl->list[i]);
-        err = path != NULL ? resolve_argument(ctl, path, &running->list[i].path) : ERR_MEMORY;
+        err = register_resolve(ctl, &running->list[i]);
         running->failed = (const char *)running->list[i].path.data;
-        free(path);
     }
     running->keeper.path = (const char *)running->list[0].path.data;
     return err;
+}
+
+static void remove_all(struct running *running)
+{
+    keeper_begin_cleanup(&running->keeper);
+    for (size_t i = 0; i < running->keeper.ctl->list_count; i++) {
+        register_remove(&running->keeper, &running->list[i]);
+    }
 }
 
 static enum ctl_exit register_and_run(struct keeper *keeper)
@@ -101,10 +102,34 @@ static enum ctl_exit register_and_run(struct keeper *keeper)
     keeper_end_wait(keeper);
     keeper->ctl->timeout_ms = 0; /* There is no time limit for registering again. */
     enum ctl_exit code = keeper_run(keeper);
-    keeper_begin_cleanup(keeper);
-    for (size_t i = 0; i < keeper->ctl->list_count; i++) {
-        register_remove(keeper, &running->list[i]);
+    remove_all(running);
+    return code;
+}
+
+static void follow_health(struct keeper *keeper)
+{
+    listing_update(&((struct running *)keeper)->listing);
+}
+
+static enum ctl_exit run_with_health(struct keeper *keeper)
+{
+    struct running *running = (struct running *)keeper;
+    enum ctl_exit code = CTL_OK;
+
+    running->listing = (struct listing){
+        .keeper = keeper, .nodes = running->list, .count = keeper->ctl->list_count};
+    keeper->path = NULL; /* Its buffer can move in each round. */
+    keeper->iteration = follow_health;
+    keeper->prober.judged = listing_judged;
+    keeper->prober.arg = &running->listing;
+    if (keeper->program[0] != NULL) {
+        code = keeper_run(keeper);
+    } else {
+        systemd_notify("READY=1");
+        keeper_run_probes(keeper);
+        systemd_show_status("");
     }
+    remove_all(running);
     return code;
 }
 
@@ -112,10 +137,13 @@ static enum ctl_exit register_and_run(struct keeper *keeper)
 static enum err take_registration(struct ctl *ctl, const char *text, struct registration *out)
 {
     size_t len = strcspn(text, "=");
-    char *path = path_of(text);
+    char *path = strndup(text, len);
     enum err err = path != NULL ? ctl_path(ctl, path, &out->path) : ERR_MEMORY;
 
     free(path);
+    if (err == ERR_OK) {
+        err = buffer_printf(&out->unresolved, "%s", (const char *)ctl->unresolved.data);
+    }
     if (err == ERR_OK && text[len] == '=') {
         out->data.max = FILE_BYTES_MAX;
         err = buffer_append(&out->data, text + len + 1, strlen(text + len + 1));
@@ -125,18 +153,25 @@ static enum err take_registration(struct ctl *ctl, const char *text, struct regi
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    struct running running = {
-        .keeper = {
-            .ctl = ctl, .program = ctl->argv, .work = register_and_run, .iteration = iteration}};
+    bool has_health = ctl->given[PROBER_HEALTH];
+    struct running running = {.keeper = {.ctl = ctl,
+                                         .program = ctl->argv,
+                                         .work = has_health ? run_with_health : register_and_run,
+                                         .iteration = iteration}};
     enum ctl_exit code = CTL_OK;
 
-    if (!keeper_take_options(&running.keeper)) {
+    if (!keeper_take_options(&running.keeper) ||
+        !prober_take_options(&running.keeper.prober, ctl)) {
         return CTL_USAGE;
     }
     if (ctl->list_count == 0) {
         return ctl_usage(ctl, "missing --register PATH[=DATA]");
     }
-    if (!ctl->dashes || ctl->argc < 1) {
+    if (has_health && !ctl->dashes && ctl->argc > 0) {
+        return ctl_usage(ctl,
+                         "put -- before the program, and quotes around the command of --health");
+    }
+    if (ctl->dashes ? ctl->argc < 1 : !has_health) {
         return ctl_usage(ctl, "missing program after --");
     }
     ctl->is_meant_to_stay = true;
@@ -158,7 +193,7 @@ static enum ctl_exit run(struct ctl *ctl)
 
 const struct command command_run = {
     .name = "run",
-    .arguments = "-- PROGRAM [ARGUMENT]...",
+    .arguments = "[-- PROGRAM [ARGUMENT]...]",
     .summary = "run a program as a registered service",
     .help = "Create ephemeral nodes, then run a program; the nodes are removed as soon as it\n"
             "exits. If the session is lost, they are created again in a new one, and the\n"
@@ -168,6 +203,15 @@ const struct command command_run = {
             "                         create this node with this data; can be repeated. The\n"
             "                         directory must exist. If another session has the node,\n"
             "                         wait for up to one session timeout\n"
+            "      --health CMD       create the nodes when this shell command passes, and\n"
+            "                         remove them when it fails twice in a row. The program\n"
+            "                         is optional, starts at once, and is never stopped for\n"
+            "                         its health. A failed registration is repeated\n"
+            "      --health-interval TIME\n"
+            "                         repeat CMD this often (default 5s)\n"
+            "      --command-timeout TIME\n"
+            "                         CMD fails if it runs longer (default and maximum: the\n"
+            "                         interval, but from 5s to 30s)\n"
             "      --session-timeout TIME\n"
             "                         how long the nodes of a disconnected host stay\n"
             "                         (default 10)\n"
@@ -176,7 +220,11 @@ const struct command command_run = {
             "If quorumctl is killed, the program is killed too. Exit status: that of the\n"
             "program (128+N: signal N), 125 quorumctl failed, 126 the program cannot be run,\n"
             "127 there is no such program.\n",
-    .options = {{'r', "register", true}, {KEEPER_TIMEOUT, "session-timeout", true}},
+    .options = {{'r', "register", true},
+                {PROBER_HEALTH, "health", true},
+                {PROBER_INTERVAL, "health-interval", true},
+                {PROBER_TIMEOUT, "command-timeout", true},
+                {KEEPER_TIMEOUT, "session-timeout", true}},
     .many = {'r'},
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,
