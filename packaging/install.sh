@@ -128,7 +128,8 @@ install)
         fi
     fi
     if [ "$whole_machine" = yes ]; then
-        mkdir -p "$DESTDIR/etc/quorumfs/mounts" "$DESTDIR/etc/quorumfs/watches" "$DESTDIR/var/lib/quorumfs-mirror"
+        mkdir -p "$DESTDIR/etc/quorumfs/mounts" "$DESTDIR/etc/quorumfs/services" "$DESTDIR/etc/quorumfs/watches" \
+            "$DESTDIR/var/lib/quorumfs-mirror"
         mkdir -p "$sbin"
         ln -sf "$PREFIX/bin/quorumfs" "$sbin/mount.quorumfs"
         ln -sf "$PREFIX/bin/quorumfs" "$sbin/mount.fuse.quorumfs"
@@ -145,7 +146,7 @@ uninstall)
         find "$DESTDIR$PREFIX/share/$folder" -depth -type d -exec rmdir {} + 2>/dev/null || true
     done
     if [ "$whole_machine" = yes ]; then
-        for folder in etc/quorumfs/mounts etc/quorumfs/watches etc/quorumfs var/lib/quorumfs-mirror; do
+        for folder in etc/quorumfs/mounts etc/quorumfs/services etc/quorumfs/watches etc/quorumfs var/lib/quorumfs-mirror; do
             rmdir "$DESTDIR/$folder" 2>/dev/null || true # It stays unless it is empty.
         done
     fi

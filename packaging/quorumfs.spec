@@ -92,7 +92,9 @@ systemd-sysusers quorumfs-server.conf
 %dir %{_localstatedir}/lib/quorumfs-mirror
 %dir %{_sysconfdir}/quorumfs
 %dir %{_sysconfdir}/quorumfs/mounts
+%dir %{_sysconfdir}/quorumfs/services
 %dir %{_sysconfdir}/quorumfs/watches
+%{_unitdir}/quorumfs-register@.service
 %{_unitdir}/quorumfs-watch@.service
 %{_prefix}/lib/systemd/system-generators/quorumfs-generator
 %{_mandir}/man1/quorumctl.1*

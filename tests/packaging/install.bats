@@ -24,7 +24,7 @@ links_of_this_machine() { ls -l /sbin/mount.quorumfs /sbin/mount.fuse.quorumfs 2
     [ "$(readlink "$T/root/sbin/mount.quorumfs")" = /usr/local/bin/quorumfs ]
     [ "$(stat -c %a "$T/root/usr/local/share/man/man8/quorumd.8")" = 644 ]
     [ -e "$T/root/usr/local/lib/systemd/system/quorumd.service" ]
-    ls -d "$T"/root/{etc/quorumfs/{mounts,watches},var/lib/quorumfs-mirror} # docs/using/mounts.md puts files there
+    ls -d "$T"/root/{etc/quorumfs/{mounts,services,watches},var/lib/quorumfs-mirror} # docs/using/mounts.md puts files there
     touch "$T/root/usr/local/bin/other"
     ln -sf /usr/bin/quorumfs "$T/root/sbin/mount.fuse.quorumfs" # this link belongs to another installation
     DESTDIR=$T/root packaging/install.sh uninstall

@@ -136,7 +136,7 @@ wait "$replica" || true
 : "a purge without an answer"
 dpkg -P quorumfs-server quorumfs
 [ -e /var/lib/quorumfs/identity ]
-diff -r --exclude=mounts --exclude=watches /run/before /etc/quorumfs
+diff -r --exclude=mounts --exclude=services --exclude=watches /run/before /etc/quorumfs
 
 : "a folder on which a replica may run as root stays as it is"
 chown -R root: /var/lib/quorumfs
