@@ -58,7 +58,7 @@ done
 tests/bench/jobs.sh aged
 tests/bench/history.sh writes
 tests/bench/history.sh versions
-for script in stop_jobs.sh once.sh overlaps.sh rollout.sh agents.sh watch_cost.sh templates.sh move.sh snapshot.sh herd.sh; do
+for script in stop_jobs.sh once.sh services.sh overlaps.sh rollout.sh agents.sh watch_cost.sh templates.sh move.sh snapshot.sh herd.sh; do
     echo
     tests/bench/$script
 done
