@@ -1,0 +1,158 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# Follows docs/using/discovery.md and queues.md on three machines with systemd. Machine 1 has the replica, nginx, HAProxy and
+# Prometheus; the others are the backends and the workers.
+#
+# bats file_tags=large
+
+load ../lib/cluster
+load ../lib/packages
+load ../lib/podman
+load ../lib/machines
+load ../lib/recipes
+
+export PAGE=discovery
+
+# block SECTION N: a block of the page, for the packages and the addresses of these machines.
+block() { ROOT=/. recipe "$1" "$2" /mnt/q | sed 's,/usr/local/share,/usr/share,; s/192.0.2.2/10.78.0.3/; s/192.0.2.1/10.78.0.2/'; }
+
+# enter MACHINE SECTION N: runs the commands of the block. `shows` also compares their output with the page.
+enter() { at "$1" bash -ec "$(block "$2" "$3" | sed -n 's/^[a-z0-9]*# //p' | grep . || echo false)"; }
+shows() { prints "$(block "$2" "$3" | grep -v '^[a-z0-9]*# ')" enter "$@"; }
+
+set_up_backend()
+{
+    at "$1" sh -ec 'mkdir /srv/app; hostname >/srv/app/index.html'
+    block 'Register a backend' 1 | sed 's,/usr/local/bin/app --port,busybox httpd -f -h /srv/app -p,' |
+        at "$1" tee /etc/systemd/system/app.service
+    block 'Register a backend' 2 | sed "s/10.78.0.2/10.78.0.$1/" | at "$1" tee /etc/quorumfs/services/app
+    enter "$1" 'Register a backend' 3
+}
+
+set_up_proxy()
+{
+    local section port
+    for section in nginx HAProxy Prometheus; do
+        enter 1 "$section" 1
+    done
+    wait_for 60 shows 1 nginx 2
+    wait_for 60 at 1 ls /etc/haproxy-backends/.cfg /etc/prometheus-targets/.targets.yml
+    block nginx 3 | at 1 tee /etc/nginx/conf.d/app.conf
+    block HAProxy 2 | at 1 tee /etc/default/haproxy
+    block HAProxy 3 | at 1 tee -a /etc/haproxy/haproxy.cfg
+    block Prometheus 2 | at 1 tee /etc/prometheus/prometheus.yml
+    at 1 mkdir -p /run/haproxy # These machines do not run systemd-tmpfiles.
+    at 1 systemctl start nginx haproxy prometheus
+    at 1 tee /srv/client.py <"$BATS_TEST_DIRNAME/steady_client.py"
+    for port in 8001 8002; do
+        at 1 systemd-run -p "StandardOutput=append:/srv/answers.$port" python3 /srv/client.py "$port"
+    done
+}
+
+setup_file()
+{
+    local i
+    machines_setup
+    for i in 1 2 3; do
+        new_machine "$i"
+    done
+    on_disk 1 <<<'umask 077; echo "the key of this test" >/etc/quorumfs/peer.key'
+    boot_with_replica 'key_file = /etc/quorumfs/peer.key'
+    for i in 2 3; do
+        wait_for 120 has_booted "$i"
+        at 1 quorumctl key add "m$i" | at "$i" quorumctl join --key - 10.78.0.1 /mnt/q
+    done
+    shows 2 'Before you start' 1
+    set_up_backend 2
+    set_up_backend 3
+    wait_for 60 shows 2 'Register a backend' 4
+    set_up_proxy
+}
+
+teardown_file() { machines_teardown; }
+setup() { :; }
+
+teardown()
+{
+    [ -z "${BATS_TEST_COMPLETED:-}" ] || return 0
+    for i in 1 2 3; do
+        at "$i" journalctl --boot --no-pager --lines 25 || true
+    done
+}
+
+answering() { at 1 tail -n 10 "/srv/answers.$1" | sort -u | xargs; }
+listed_in() { at 1 "$@" | grep -oP '10\.78\.0\.\K\d' | sed s/^/m/ | sort -u | xargs; }
+
+# all_use NAMES: waits until the lists have just these backends, and the three services use them.
+all_use()
+{
+    wait_for 90 prints "$1" listed_in cat /etc/nginx-backends/.upstream
+    wait_for 90 prints "$1" listed_in cat /etc/haproxy-backends/.cfg
+    wait_for 90 prints "$1" answering 8001
+    wait_for 90 prints "$1" answering 8002
+    wait_for 90 prints "$1" listed_in curl -s http://127.0.0.1:9090/api/v1/targets
+}
+
+@test "a steady client loses no request to a backend's stop, restart or reboot, or to an outage" {
+    all_use 'm2 m3'
+    at 2 systemctl stop app
+    all_use m3
+    at 2 systemctl start app
+    all_use 'm2 m3'
+    at 3 systemctl restart app
+    all_use 'm2 m3'
+    shut_down 2
+    all_use m3
+    boot 2
+    all_use 'm2 m3'
+    at 1 systemctl stop quorumd
+    at 3 systemctl restart app
+    pause 10 # duration: the sessions of the backends
+    all_use 'm2 m3'
+    at 1 systemctl start quorumd
+    wait_for 60 shows 2 'Register a backend' 4
+    all_use 'm2 m3'
+    run -1 at 1 grep -vx 'm[23]' /srv/answers.8001 /srv/answers.8002
+}
+
+@test "a failing backend leaves the lists, and returns although the proxies have a passing mistake in another file" {
+    local processes proxy
+    processes=$(at 1 systemctl show -p MainPID nginx haproxy)
+    at 2 mv /srv/app/index.html /srv
+    all_use m3
+    echo typo | at 1 tee -a /etc/nginx/conf.d/app.conf /etc/haproxy/haproxy.cfg
+    at 2 mv /srv/index.html /srv/app
+    for proxy in nginx haproxy; do
+        wait_for 90 at 1 journalctl -u "quorumfs-watch@$proxy-backends" --grep 'cannot reload'
+    done
+    at 1 sed -i /^typo/d /etc/nginx/conf.d/app.conf /etc/haproxy/haproxy.cfg
+    all_use 'm2 m3'
+    prints "$processes" at 1 systemctl show -p MainPID nginx haproxy
+}
+
+@test "the queue's workers run without root, and a failed job is noticed and queued again" {
+    local PAGE=queues i
+    at 2 quorumctl create --lifetime lock /mnt/q/locks
+    for i in 2 3; do
+        enter "$i" 'Before you start' 1
+        [ "$i" != 2 ] || enter 2 'Before you start' 2
+        block 'Start the workers' 1 | sed '/^User=/a Environment=RETRY_SECONDS=0' | at "$i" tee /etc/systemd/system/worker@.service
+        at "$i" install /dev/stdin /usr/local/bin/convert <<'SCRIPT'
+#!/bin/sh
+read -r video
+[ "$video" != broken.mov ] || [ -e /mnt/q/repaired ] || exit 1
+echo "$USER $video $TRY" >>/mnt/q/jobs/converted
+SCRIPT
+    done
+    enter 2 'Failed jobs' 2
+    enter 2 'Add jobs' 1
+    for i in 2 3; do
+        enter "$i" 'Start the workers' 2
+    done
+    wait_for 60 shows 2 'Failed jobs' 1
+    run -1 enter 2 'Failed jobs' 2
+    at 2 touch /mnt/q/repaired
+    enter 2 'Failed jobs' 3
+    wait_for 60 prints $'worker broken.mov 1\nworker holiday.mov 1' at 3 sort /mnt/q/jobs/converted
+}
