@@ -50,7 +50,7 @@ export QUORUMFS_HOST_CONF=/nonexistent
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # Long tests mostly wait, about three quarters of their time.
 # These files start first, so that no long one runs alone at the end. The others follow by their size.
 longest='tests/rights packaging/packages packaging/containers tidy clients/troubles clients/differential clients/import clients/words
-    clients/kazoo packaging/boot packaging/units cluster/page mount/posix mount/recipes mount/programs. promises/ cluster/turns
+    clients/kazoo packaging/boot packaging/units cluster/page mount/posix mount/recipes mount/programs. promises/ cluster/loop_latency
     cluster/network cluster/freeze cluster/faults cluster/slow. clients/pipeline sim/sim'
 
 # Sanitizers and emulators make programs several times slower: fewer files run at once, and time limits are longer.

@@ -49,7 +49,7 @@ platforms     libfuse      tests/libfuse.sh
 platforms     kubernetes   make -j "$(nproc)" all && tests/kubernetes.sh
 platforms     debian13     tests/debian13.sh
 platforms     arm64        tests/arm64.sh
-by-name       old-kernel   QUORUMFS_KERNEL=6.1 ONLY="mapped exercise reading followers _locks" make mount-tests
+by-name       old-kernel   QUORUMFS_KERNEL=6.1 ONLY="mapped exercise reading tailing _locks" make mount-tests
 by-name       names-old    export NAME_CACHE=1 && ONLY=kernel/debian make check && tests/kernel/debian11.sh'
 
 names=() gates=()

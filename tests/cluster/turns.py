@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # turns.py ADDRESS LOAD COUNT: ZooKeeper clients put load on the event loop of a replica. LOAD names one of the functions
-# below, and turns.bats measures its effect. A load that needs preparation prints `ready` and waits for an input line.
+# below, and loop_latency.bats measures its effect. A load that needs preparation prints `ready` and waits for an input line.
 import os
 import socket
 import struct

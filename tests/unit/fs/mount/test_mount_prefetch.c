@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of fs/mount/nodes/prefetch: the limits of reading ahead, and changes that arrive between its answers.
- * tests/mount/ahead.bats counts the round trips.
+ * tests/mount/read_ahead.bats counts the round trips.
  */
 #include "fs/mount/nodes/prefetch_internal.h"
 
