@@ -101,6 +101,7 @@ systemd-sysusers quorumfs-server.conf
 %{_mandir}/man1/quorumfs-backends.1*
 %{_mandir}/man1/quorumfs-reload.1*
 %{_mandir}/man1/work-queue.sh.1*
+%{_mandir}/man1/floating-address.sh.1*
 %{_mandir}/man8/quorumfs.8*
 %{_datadir}/bash-completion/completions/quorumctl.bash
 %{_datadir}/bash-completion/completions/quorumfs.bash

@@ -8,7 +8,7 @@
 #     leader.sh /cluster/election/scheduler /usr/sbin/scheduler
 #     quorumctl elect /cluster/election/scheduler      # on any host: shows the leader
 #
-# DIRECTORY is in a mounted tree.
+# DIRECTORY is in a mounted tree. With systemd, take the unit of docs/using/election.md instead, which also checks health.
 #
 # - Never two at once: a service that may have lost the leadership is killed before the next one starts.
 # - The next one starts within a second if the service or quorumctl is killed, and after the session

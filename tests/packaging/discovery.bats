@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Follows docs/using/discovery.md and queues.md on three machines with systemd. Machine 1 has the replica, nginx, HAProxy and
-# Prometheus; the others are the backends and the workers.
+# Follows docs/using/discovery.md, queues.md and election.md on three machines with systemd. Machine 1 has the replica, nginx,
+# HAProxy and Prometheus; the others are the backends, the workers and the candidates.
 #
 # bats file_tags=large
 
@@ -15,7 +15,7 @@ load ../lib/recipes
 export PAGE=discovery
 
 # block SECTION N: a block of the page, for the packages and the addresses of these machines.
-block() { ROOT=/. recipe "$1" "$2" /mnt/q | sed 's,/usr/local/share,/usr/share,; s/192.0.2.2/10.78.0.3/; s/192.0.2.1/10.78.0.2/'; }
+block() { ROOT=/. recipe "$1" "$2" /mnt/q | sed 's,/usr/local/share,/usr/share,; s/192.0.2.2/10.78.0.3/; s/192.0.2.10/10.78.0.10/; s/192.0.2.1/10.78.0.2/'; }
 
 # enter MACHINE SECTION N: runs the commands of the block. `shows` also compares their output with the page.
 enter() { at "$1" bash -ec "$(block "$2" "$3" | sed -n 's/^[a-z0-9]*# //p' | grep . || echo false)"; }
@@ -55,7 +55,7 @@ setup_file()
     local i
     machines_setup
     for i in 1 2 3; do
-        new_machine "$i"
+        new_machine "$i" --cap-add NET_ADMIN,NET_RAW
     done
     on_disk 1 <<<'umask 077; echo "the key of this test" >/etc/quorumfs/peer.key'
     boot_with_replica 'key_file = /etc/quorumfs/peer.key'
@@ -155,4 +155,98 @@ SCRIPT
     at 2 touch /mnt/q/repaired
     enter 2 'Failed jobs' 3
     wait_for 60 prints $'worker broken.mov 1\nworker holiday.mov 1' at 3 sort /mnt/q/jobs/converted
+}
+
+# terms LOG: prints the hosts that have led, in order, by the logs on their own disks. Fails if two have led together.
+terms()
+{
+    on_host sh -c "cat /mnt/[23]/srv/$1" | sort | cut -d ' ' -f 2- | uniq | awk 'seen[$0]++ { exit 1 } { printf "%s%s", gap, $1; gap = " " }'
+}
+
+# have_led LOG NAME...
+have_led() { wait_for 120 prints "${*:2}" terms "$1"; }
+
+# start_candidates SECTION N UNIT [SED-SCRIPT]: installs that block as the unit on both machines, and starts it on the first.
+start_candidates()
+{
+    local i
+    for i in 2 3; do
+        at "$i" install /dev/stdin /usr/local/bin/scheduler <"$BATS_TEST_DIRNAME/leader_log.py"
+        block "$1" "$2" | sed "${4:-}" | at "$i" tee "/etc/systemd/system/$3.service"
+        at "$i" systemctl daemon-reload
+    done
+    at 2 systemctl start "$3"
+}
+
+@test "two leaders never run together through a kill, a hang, a cut and an outage" {
+    local PAGE=election
+    start_candidates 'Start the candidates' 1 scheduler '/^KillMode/a StandardError=journal\nStandardOutput=append:/srv/led'
+    have_led led m2
+    enter 3 'Start the candidates' 2
+    [[ $(enter 2 'Start the candidates' 3) =~ ^m2\ [0-9]+\ [0-9]+$ ]]
+    wait_for 60 at 1 sh -c 'quorumctl locks /scheduler | grep m3'
+    at 2 systemctl kill --kill-who=main --signal=KILL scheduler
+    have_led led m2 m3
+    at 3 systemctl kill --kill-who=all --signal=STOP scheduler
+    have_led led m2 m3 m2
+    at 3 systemctl kill --kill-who=all --signal=KILL scheduler
+    at 2 ip link set eth0 down
+    have_led led m2 m3 m2 m3
+    at 3 systemctl stop scheduler
+    at 1 systemctl stop quorumd
+    at 2 ip link set eth0 up
+    pause 20 # duration: longer than the --timeout of the candidate
+    at 1 systemctl start quorumd
+    have_led led m2 m3 m2 m3 m2
+    prints 1 at 2 systemctl show --value -p NRestarts scheduler
+    at 2 systemctl stop scheduler
+}
+
+@test "a user without root leads, hands over when unhealthy, and registers a service" {
+    local PAGE=election i
+    for i in 2 3; do
+        at "$i" useradd --uid 2901 scheduler
+    done
+    wait_for 60 at 2 quorumctl rm -r /scheduler
+    wait_for 60 enter 2 'Without root, or with files in the tree' 1
+    start_candidates 'Start the candidates' 1 scheduler \
+        's, /scheduler , /mnt/q/scheduler ,; /^After/s,$,\nRequiresMountsFor=/mnt/q,; /^KillMode/a User=scheduler\nStandardError=journal\nStandardOutput=append:/srv/user'
+    have_led user m2
+    at 3 systemctl start scheduler
+    wait_for 60 at 1 sh -c 'quorumctl locks /scheduler | grep m3'
+    wait_for 60 at 2 journalctl _UID=2901 --grep 'GET / HTTP' # It has become healthy.
+    # shellcheck disable=SC2016 # to be expanded by the inner shell
+    at 2 sh -c 'kill -STOP "$(pgrep -u scheduler -x scheduler)"'
+    have_led user m2 m3
+    at 3 systemd-run --uid scheduler --unit listed quorumctl run --register /mnt/q/scheduler/entry=up --health 'curl -fsS http://localhost:9000/'
+    wait_for 60 prints up at 1 quorumctl get /scheduler/entry
+    for i in 2 3; do
+        at "$i" systemctl stop scheduler
+    done
+    wait_for 60 not at 1 quorumctl get /scheduler/entry
+}
+
+@test "a floating address is never on two hosts, and a permanent one is refused" {
+    local PAGE=election i
+    for i in 2 3; do
+        enter "$i" 'A floating address' 1
+        at "$i" install /dev/stdin /srv/leader_log.py <"$BATS_TEST_DIRNAME/leader_log.py"
+        at "$i" systemd-run -p StandardOutput=append:/srv/held /srv/leader_log.py 10.78.0.10
+    done
+    run -2 at 2 quorumctl elect /address -- floating-address.sh 10.78.0.2/24 eth0
+    [[ $output == *permanently* ]]
+    run -2 at 2 floating-address.sh 10.78.0.10/24 eth0
+    start_candidates 'A floating address' 2 address 's,localhost/,localhost:8000/,'
+    have_led held m2
+    wait_for 20 prints m2 at 1 curl -sm 1 http://10.78.0.10:8000/
+    at 3 systemctl start address
+    wait_for 60 at 1 sh -c 'quorumctl locks /address | grep m3'
+    at 2 systemctl kill --signal=KILL address
+    have_led held m2 m3
+    wait_for 20 prints m3 at 1 curl -sm 1 http://10.78.0.10:8000/
+    at 3 systemctl kill --signal=STOP address
+    have_led held m2 m3 m2
+    at 3 systemctl kill --signal=CONT address
+    at 2 systemctl stop app
+    have_led held m2 m3 m2 m3
 }
