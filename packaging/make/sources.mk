@@ -18,7 +18,7 @@ SOURCES_sim := $(filter-out tests/sim/test_% tests/sim/sim_main.c tests/sim/sim_
 	$(call in_folders,tests/sim tests/model))
 # The fleet simulator has its own copies of the few files with its planted bugs.
 SOURCES_fleet := $(call in_folders,tests/fleet) server/tree/rollout/pin.c $(addprefix fs/ctl/agent_machine/,agent.c agent_apply.c agent_step.c) \
-	$(addprefix fs/ctl/deploy_machine/,machine.c machine_action.c policy.c fleet.c fleet_values.c fleet_verdict.c rollback_steps.c) fs/ctl/template/value_change.c
+	$(addprefix fs/ctl/deploy_machine/,bake.c machine.c machine_action.c policy.c fleet.c fleet_values.c fleet_verdict.c rollback_steps.c) fs/ctl/template/value_change.c
 # So has the job simulator. It replaces the modules that start processes.
 SOURCES_jobs := $(filter-out %/watchdog.c %/stop_notice.c,$(call in_folders,tests/jobs fs/mount/jobs))
 # Each of these files is a program.

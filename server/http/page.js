@@ -325,7 +325,7 @@ function deployBox(rollout, now) {
   if (abandoned && batch) {
     return alarmBox(`A deploy of ${pathText(rollout)} has stopped`,
       `${by}Healthy hosts keep what they run, and get no new changes. They move in batches of ${number(batch)} when you deploy again, ` +
-      `or go back with: quorumctl deploy --abort ${path || 'PATH'}`);
+      `or go back. If the deploy was given --pause, repeat that option. To go back: quorumctl deploy --abort ${path || 'PATH'}`);
   }
   if (abandoned) {
     return alarmBox(`A deploy of ${pathText(rollout)} has died`,

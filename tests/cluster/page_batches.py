@@ -25,7 +25,7 @@ with Browser(f'{FOLDER}/chromium') as page:
     page.call('Page.navigate', url=URL)
     page.text('#deploys', r'stage 2 of 2, waiting for batch 2 \(1 host at a time\)')
     os.kill(int(DEPLOY), signal.SIGTERM)
-    page.text('#deploys', '(?s)/config/app has stopped.*batches of 1')
+    page.text('#deploys', '(?s)/config/app has stopped.*batches of 1.*--pause, repeat')
     page.text('#versions', rf'(?s)/config/app\s+2\s.*{NOTE}.*it was interrupted.*/config/app\s+3\s.*3f2a1bc.*/config/db.*not public')
     page.text('#histories', NOTE)
     page.wait("[...document.querySelectorAll('#rollouts tr:last-child .bar span')].map((part) => part.title)",

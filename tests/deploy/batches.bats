@@ -6,8 +6,9 @@
 
 load ../lib/deploy
 
-# serve NAME [PATH [OPTION...]]: starts a host that appends each new state to $T/NAME, and its restarts to $T/downs. A restart
-# lasts while $T/NAME.slow exists. The host is unhealthy while $T/NAME.sick does, and its check refuses "not-NAME".
+# serve NAME [PATH [OPTION...]]: starts a host that appends each new state to $T/NAME, and its restarts to $T/downs and
+# $T/times. A restart lasts while $T/NAME.slow exists. The host is unhealthy while $T/NAME.sick does, and its check refuses
+# "not-NAME".
 serve()
 {
     declare -gA AGENTS
@@ -15,6 +16,7 @@ serve()
         --install "$T/$1.etc" --permissions host --health-interval 500ms --health 'test ! -e "$H.sick"' \
         --check '! grep "not-$QUORUMFS_HOST" "$QUORUMFS_DIR/conf"' "${2:-/config/app}" "${@:3}" \
         --exec 'tail -n 1 "$H" | cmp -s - "$H.etc/conf" && exit; echo 1 >>"${H%/*}/downs"; cat "$H.etc/conf" >>"$H"
+            date +%s%3N >>"${H%/*}/times"
             while [ -e "$H.slow" ]; do sleep 0.05; done; echo -1 >>"${H%/*}/downs"' >>"$T/$1.log" 2>&1
     AGENTS[$1]=$!
 }
@@ -213,6 +215,55 @@ To go back*deploy --abort /config/app*" deploy "not-$THIRD" --batch 30% -m "it's
     wait_for 20 is_unpinned
     sleep 10 # duration: longer than the pause before the third try of a boot
     installed "$FIRST" v1 v2 v1
+}
+
+# are_apart MS COUNT: there were so many restarts, with at least this gap.
+are_apart() { awk -v gap="$1" -v count="$2" 'NR > 1 && $1 - last < gap { bad = 1 } { last = $1 } END { exit bad || NR != count }' "$T/times"; }
+
+@test "a pause lies between all batches, across stages and in the printed command to go back" {
+    three_hosts
+    : >"$T/times"
+    prints '*3 batches*pauses for 4s*' deploy v2 --dry-run --batch 1 --pause 4s
+    fails 3 "*pausing for 4s before batch 2*To go on:
+    quorumctl deploy --stages 1 --batch 1 --pause 4s $T/new /config/app
+To go back*
+    quorumctl deploy --abort --pause 4s /config/app*" deploy "not-$THIRD" --stages 1 --batch 1 --pause 4s
+    command=$(sed -n '/To go back/{n;s/quorumctl/q/p}' <<<"$output")
+    fails 4 '*--pause, repeat it*' q rollout status /config/app
+    prints '*pausing for 4s before batch 1*Rolled back*' eval "$command 2>&1"
+    installed "$SECOND" v1 "not-$THIRD" v1
+    are_apart 4000 4
+}
+
+@test "a host that fails in a pause ends the deploy at once, and the pin shows each pause to a waiting deploy" {
+    three_hosts
+    start_deploy v2 --batch 1 --pause 10m
+    DEPLOY=$!
+    wait_for 20 status_gives '.paths[0].pin.baking'
+    touch "$T/$FIRST.sick"
+    wait_for 20 grep 'Rolled back' "$T/v2.log"
+    rm "$T/$FIRST.sick"
+    ends_with 3 v2 '*Rolled back*'
+    installed "$SECOND" v1
+    wait_for 20 host_has "$FIRST" '.health == "well"'
+    fails 3 '*stopped*' deploy "not-$THIRD" --batch 1
+    start_deploy v3 --pause 10m
+    DEPLOY=$!
+    wait_for 20 status_gives '.paths[0].pin.baking'
+    kill -TERM "$DEPLOY"
+    ends_with 143 v3 '*stopped*--abort --pause 10m*'
+    installed "$FIRST" v1 v2 v1 "not-$THIRD"
+}
+
+@test "a pause only warns without batches, and a deploy that brings nothing new does not wait for it" {
+    three_hosts
+    fails 0 '*--pause has no effect*' deploy v2 --dry-run --pause 10m
+    fails 0 '*--pause has no effect*3 hosts run*' deploy v2 --stages 1 --pause 10m
+    deploy v2 --batch 1 --pause 10m
+    start_deploy v3 --bake 10m
+    wait_for 20 status_gives '.paths[0].pin.baking'
+    fails 0 '*--pause has no effect*Rolled back*' q deploy --abort --pause 10m /config/app
+    fails 2 '*soon*' deploy v2 --batch 1 --pause soon
 }
 
 @test "a batch needs feature level 21" {

@@ -196,7 +196,6 @@ has the version of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     deploy v2 --no-hosts
     two_hosts
     gives '.result == "failed" and (.text | contains("wbe2"))' deploy v3 --json --canary web1,wbe2
-    fails 2 '*exceeds 200 bytes*' deploy v3 -m "$(printf %0201d 0)"
     q rollout only web1 /config
     fails 1 '*(PINNED)' deploy v3
     q rollout all /config
@@ -467,4 +466,12 @@ END
     start_ensemble 3
     end_replicas
     python3 -S "$BATS_TEST_DIRNAME/deploy_storm.py" "$T" "${SEED:-1}" "${DEPLOYS:-24}" 3>&- 8>&-
+}
+
+@test "a long note is cut between two characters" {
+    local zeros
+    for zeros in 196 197 199 200; do
+        deploy "v$zeros" --no-hosts -m "$(printf "%0${zeros}d\360\237\230\200 and more" 0)"
+        prints "$((zeros == 196 ? 200 : zeros))" eval 'q --json log -n 1 /config/app | jq ".changes[-1].note | utf8bytelength"'
+    done
 }

@@ -90,6 +90,37 @@ void batches_check_restart(struct host *host)
     expect(count <= world.batch, "8: no more healthy hosts restart at once than a batch has");
 }
 
+void batches_note_restart(struct host *host)
+{
+    const struct job *job = last_mover();
+
+    /* No batch waits for a host that has hung, or was offline. */
+    if (job != NULL && !world.was_edited && counts(host) &&
+        MAX(host->disturbed_ms, host->link.back_ms) < job->locked_ms) {
+        host->restarted_ms = world.now_ms;
+        host->mover = job;
+    }
+}
+
+void batches_check_pause(const struct job *job)
+{
+    const struct machine *machine = &job->machine;
+    bool follows_left_pin = machine->leftover != LEFTOVER_NONE;
+
+    if (world.batch == 0 || machine->fleet.counts[STANDING_PENDING] == 0) {
+        return;
+    }
+    for (const struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
+        bool is_online =
+            host->is_up && MAX(host->disturbed_ms, host->link.back_ms) < host->restarted_ms;
+        if (is_online && (host->mover == job || follows_left_pin) &&
+            host->restarted_ms + job->policy.pause_ms > world.now_ms) {
+            trace("%s has restarted at %" PRIu64, host->name, host->restarted_ms);
+            expect(false, "11: a batch begins only a pause after the restarts of the last one");
+        }
+    }
+}
+
 void batches_check_end(void)
 {
     for (const struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
@@ -300,6 +331,51 @@ static bool a_host_that_boots_into_its_batch_tries_a_bad_version_once(void)
     return host->reloads == 2 && host->loaded == world.versions;
 }
 
+static struct job *start_pause(struct deploy_policy policy)
+{
+    struct job *job = start(policy, EFFECT_NONE);
+
+    while (!machine_is_resting(&job->machine) && job->state <= JOB_RUNNING) {
+        run_for(TICK_MS);
+    }
+    return job;
+}
+
+static bool a_host_that_fails_at_the_end_of_a_pause_keeps_the_next_batch_back(void)
+{
+    struct job *job =
+        start_pause((struct deploy_policy){.batch.value = world.batch, .pause_ms = SECONDS(30)});
+    struct host *host = world.hosts;
+
+    while (host->loaded != job->versions[0] && host + 1 < world.hosts + world.host_count) {
+        host++;
+    }
+    run_for(machine_left_ms(&job->machine) - SECONDS(2));
+    if (one_in(2)) {
+        host_stop(host, /* is_clean */ false, world.now_ms + SECONDS(60));
+    } else {
+        host->sick_until_ms = world.now_ms + SECONDS(60);
+    }
+    return run_to_end(job) > DEPLOY_PARTIAL && job->machine.fleet.batches.number == 1;
+}
+
+static bool a_bake_counts_towards_a_pause_and_neither_counts_against_the_limit(void)
+{
+    const struct deploy_policy policy = {.batch.value = world.batch,
+                                         .share_count = 1,
+                                         .shares = {{false, 1}},
+                                         .bake_ms = SECONDS(one_in(2) ? 70 : 100),
+                                         .pause_ms = SECONDS(80),
+                                         .has_limit = true,
+                                         .wait_ms = world.restart_ms + SECONDS(15)};
+    struct job *job = start_pause(policy);
+
+    run_for(MAX(policy.bake_ms, policy.pause_ms) - SECONDS(1));
+    bool holds = job->machine.stage == 1;
+    run_for(SECONDS(15));
+    return holds && job->machine.stage == 2 && run_to_end(job) == DEPLOY_DONE;
+}
+
 static const struct scenario scenarios[] = {
     SCENARIO(the_next_deploy_inherits_the_batch_and_restarts_each_host_once),
     SCENARIO(an_abort_goes_back_in_batches_even_after_a_killed_one),
@@ -311,6 +387,8 @@ static const struct scenario scenarios[] = {
     SCENARIO(bakes_follow_stages_and_no_tolerance_hurries_a_batch),
     SCENARIO(a_batch_waits_for_a_tolerated_host_in_its_splay),
     SCENARIO(a_host_that_boots_into_its_batch_tries_a_bad_version_once),
+    SCENARIO(a_host_that_fails_at_the_end_of_a_pause_keeps_the_next_batch_back),
+    SCENARIO(a_bake_counts_towards_a_pause_and_neither_counts_against_the_limit),
 };
 
 void batches_run_scenario(uint64_t number, size_t host_count)

@@ -47,8 +47,8 @@
  *     deploy_sources                                 reads the templates and values of one watched path
  *     deploy_context                                 struct deploy
  *
- * Below the driver, machine.h, rollback_steps.h, policy.h, fleet.h and share.h make the decisions, in that order. They
- * are in fs/ctl/deploy_machine, and do no I/O.
+ * Below the driver, machine.h, bake.h, rollback_steps.h, policy.h, fleet.h and share.h make the decisions, in that order.
+ * They are in fs/ctl/deploy_machine, and do no I/O.
  */
 #pragma once
 

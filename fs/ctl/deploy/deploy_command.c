@@ -25,7 +25,10 @@ enum {
     DIFF,
     HOST,
     BATCH,
+    PAUSE,
 };
+
+#define UTF8_TAIL_BYTES_MAX 3u /* of one character, after its first byte */
 
 /* The functions that take options print an error if they return false. */
 
@@ -33,7 +36,8 @@ static bool take_abort(const struct ctl *ctl)
 {
     for (const struct ctl_option *option = ctl->command->options; option->letter != 0; option++) {
         bool is_allowed = option->letter == ABORT || option->letter == 'w' ||
-                          option->letter == 'm' || option->letter == BATCH;
+                          option->letter == 'm' || option->letter == BATCH ||
+                          option->letter == PAUSE;
         if (ctl->given[(int)option->letter] && !is_allowed) {
             (void)ctl_usage(ctl, "--abort does not take --%s", option->long_name);
             return false;
@@ -127,6 +131,21 @@ static bool take_batch(const struct ctl *ctl, struct share *out)
     return false;
 }
 
+/* A pipeline passes the subject of a commit, whose length must not fail its deploy. */
+static void take_note(const char *text, struct deploy_options *out)
+{
+    if (text == NULL) {
+        return;
+    }
+    size_t len = strnlen(text, NOTE_BYTES_MAX);
+    size_t len_min = len == NOTE_BYTES_MAX ? len - UTF8_TAIL_BYTES_MAX : len;
+    while (len > len_min && ((uint8_t)text[len] & 0xC0) == 0x80) {
+        len--;
+    }
+    (void)snprintf(out->note_bytes, sizeof out->note_bytes, "%.*s", (int)len, text);
+    out->note = out->note_bytes;
+}
+
 static bool take_options(const struct ctl *ctl, struct deploy_options *out)
 {
     *out = (struct deploy_options){.argument = ctl->argv[ctl->argc - 1],
@@ -135,7 +154,6 @@ static bool take_options(const struct ctl *ctl, struct deploy_options *out)
                                               .has_limit = ctl->given['w'],
                                               .allows_no_hosts = ctl->given[NO_HOSTS],
                                               .aborts = ctl->given[ABORT]},
-                                   .note = ctl->value['m'],
                                    .secrets_file = ctl->value[SECRETS],
                                    .shown_host = ctl->value[HOST],
                                    .copies_modes = ctl->given[MODES],
@@ -150,15 +168,15 @@ static bool take_options(const struct ctl *ctl, struct deploy_options *out)
         (void)ctl_usage(ctl, "--exclude matches " SECRETS_NAME ", which --secrets must write");
         return false;
     }
-    if (out->note != NULL && strlen(out->note) > NOTE_BYTES_MAX) {
-        (void)ctl_usage(ctl, "the text of -m exceeds %u bytes", NOTE_BYTES_MAX);
-        return false;
-    }
+    take_note(ctl->value['m'], out);
+    out->pause = ctl->value[PAUSE];
     return take_arguments(ctl) && moment_parse(ctl, MOMENT_AT, &out->moment) &&
            ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, ROLLOUT_WAIT_MS_MAX,
                         &out->policy.wait_ms) &&
            ctl_duration(ctl, ctl->value[BAKE], SECOND_MS, 0, ROLLOUT_WAIT_MS_MAX,
                         &out->policy.bake_ms) &&
+           ctl_duration(ctl, out->pause, SECOND_MS, 0, ROLLOUT_WAIT_MS_MAX,
+                        &out->policy.pause_ms) &&
            take_canaries(ctl, &out->policy.canaries) && take_stages(ctl, out) &&
            take_batch(ctl, &out->policy.batch) &&
            take_share(ctl, TOLERATE, &out->policy.tolerance) &&
@@ -198,6 +216,8 @@ const struct command command_deploy = {
             "      --batch N|N%       move only this many hosts at a time; if the deploy is\n"
             "                         cancelled, or fails after its first batch, healthy\n"
             "                         hosts keep what they run, and nothing is rolled back\n"
+            "      --pause TIME       watch the hosts' health for this time between two\n"
+            "                         batches, so that a load balancer takes them back\n"
             "      --bake TIME        watch the hosts' health for this time after each stage\n"
             "      --tolerate N|N%    allow this many of the hosts reached to fail, in all\n"
             "                         and for each changed path (default: 0)\n"
@@ -207,7 +227,8 @@ const struct command command_deploy = {
             "      --at WHEN          roll back: deploy the version that PATH had at WHEN;\n"
             "                         WHEN is a zxid, 18:00, yesterday, or an age such as 2h\n"
             "      --abort            end the running or dead deploy of PATH, roll it back,\n"
-            "                         and wait for the hosts; takes only -w, -m and --batch\n"
+            "                         and wait for the hosts; takes only -w, -m, --batch and\n"
+            "                         --pause\n"
             "      --exclude PATTERN  neither copy nor remove these names; may be repeated\n"
             "      --private PATTERN  give these files the mode 600; may be repeated\n"
             "      --public PATTERN   let all users read the private keys in these files;\n"
@@ -219,7 +240,7 @@ const struct command command_deploy = {
             "      --allow-empty      deploy even if that removes all files, or those of a\n"
             "                         submodule that is not checked out\n"
             "      --no-hosts         deploy even if no host watches PATH\n"
-            "  -m, --message TEXT     a note for 'quorumctl log'\n"
+            "  -m, --message TEXT     a note for 'quorumctl log', cut to 200 bytes\n"
             "  -n, --dry-run          only show the hosts, the differences and the stages\n"
             "      --diff             with -n, show the changed lines, except those of files\n"
             "                         that others may not read\n"
@@ -230,16 +251,27 @@ const struct command command_deploy = {
             "failed on hosts, 4 too few hosts have it, it was aborted, or somebody else\n"
             "changed PATH, 5 it is kept although some hosts lack it, 1 another error, 128+N\n"
             "signal N.\n",
-    .options = {{CANARY, "canary", true},      {STAGES, "stages", true},
-                {BATCH, "batch", true},        {BAKE, "bake", true},
-                {TOLERATE, "tolerate", true},  {REQUIRE, "require", true},
-                {'w', "wait", true},           MOMENT_OPTION,
-                {EXCLUDE, "exclude", true},    {PRIVATE, "private", true},
-                {PUBLIC, "public", true},      {SECRETS, "secrets", true},
-                {MODES, "modes", false},       {ALLOW_EMPTY, "allow-empty", false},
-                {NO_HOSTS, "no-hosts", false}, {ABORT, "abort", false},
-                {'m', "message", true},        {'n', "dry-run", false},
-                {DIFF, "diff", false},         {HOST, "host", true}},
+    .options = {{CANARY, "canary", true},
+                {STAGES, "stages", true},
+                {BATCH, "batch", true},
+                {PAUSE, "pause", true},
+                {BAKE, "bake", true},
+                {TOLERATE, "tolerate", true},
+                {REQUIRE, "require", true},
+                {'w', "wait", true},
+                MOMENT_OPTION,
+                {EXCLUDE, "exclude", true},
+                {PRIVATE, "private", true},
+                {PUBLIC, "public", true},
+                {SECRETS, "secrets", true},
+                {MODES, "modes", false},
+                {ALLOW_EMPTY, "allow-empty", false},
+                {NO_HOSTS, "no-hosts", false},
+                {ABORT, "abort", false},
+                {'m', "message", true},
+                {'n', "dry-run", false},
+                {DIFF, "diff", false},
+                {HOST, "host", true}},
     .many = {CANARY, STAGES, EXCLUDE, PRIVATE, PUBLIC},
     .arguments_min = 1,
     .arguments_max = 2,

@@ -42,6 +42,18 @@ static void print_own_command(const struct deploy *deploy)
     (void)fputc('\n', stderr);
 }
 
+/* The pin stores the batch but not the pause, so each command must repeat that. */
+static void print_pause_and_path(const struct deploy *deploy, const char *between)
+{
+    if (deploy->options->pause != NULL) {
+        (void)fputs(" --pause", stderr);
+        rollout_print_argument(stderr, ctl_quote(deploy->options->pause));
+    }
+    (void)fputs(between, stderr);
+    rollout_print_argument(stderr, ESCAPED(deploy->ctl->path));
+    (void)fputc('\n', stderr);
+}
+
 bool deploy_has_stopped(const struct deploy *deploy)
 {
     const struct machine *machine = &deploy->machine;
@@ -69,13 +81,13 @@ void deploy_print_stop(const struct deploy *deploy)
                   "changes. To go on:");
     print_own_command(deploy);
     if (machine->policy->aborts) {
-        (void)fputs("If the pinned version no longer works, deploy one that does:\n    quorumctl "
-                    "deploy DIR",
+        (void)fputs("If the pinned version no longer works, deploy one that does:\n"
+                    "    quorumctl deploy",
                     stderr);
-        rollout_print_argument(stderr, ESCAPED(deploy->ctl->path));
-        (void)fputc('\n', stderr);
+        print_pause_and_path(deploy, " DIR");
     } else {
         (void)fputs("To go back, also in batches:\n", stderr);
-        rollout_print_abort(stderr, WIRE(Rollout, rollout, .only_path = deploy_path(deploy)));
+        (void)fputs("    quorumctl deploy --abort", stderr);
+        print_pause_and_path(deploy, "");
     }
 }

@@ -9,7 +9,7 @@
  *      the machine may exit at any point. Below FEATURE_LIVE_STAGES, the last stage advances the pin instead.
  *   3. Only the session that has watched a stage widens, narrows or commits it. After that session, the hosts have rolled back.
  *   4. The action depends only on the state, so the machine can repeat it after an outage.
- *   5. A bake ends with a roll call. A host passes it only with a report on a state that it has read after the bake.
+ *   5. A bake or a pause ends with a roll call. A host passes it only with a report on a state that it has read since.
  *   6. With batches, the pin advances only if no host but those of the first batch is ahead of it, or in the last batch.
  */
 #include "fs/ctl/deploy_machine/machine.h"
@@ -19,6 +19,7 @@
 #include "common/base/check.h"
 #include "common/base/plant.h"
 #include "common/base/version.h"
+#include "fs/ctl/deploy_machine/bake.h"
 #include "fs/ctl/deploy_machine/machine_action.h"
 
 /* The wait for hosts that are at work on an earlier change ends if none has finished for this time. */
@@ -32,16 +33,16 @@
 #define CLEARS_MAX 10u
 
 static const enum deploy_action actions[] = {
-    [MACHINE_LOCKING] = DO_PIN,      [MACHINE_SURVEYING] = DO_POLL,
-    [MACHINE_CLEARING] = DO_CLEAR,   [MACHINE_REBASING] = DO_PIN,
-    [MACHINE_SETTLING] = DO_POLL,    [MACHINE_CHANGING] = DO_CHANGE,
-    [MACHINE_UPDATING_PIN] = DO_PIN, [MACHINE_WATCHING] = DO_POLL,
-    [MACHINE_COMMITTING] = DO_PIN,   [MACHINE_ROLLING_BACK] = DO_ROLL_BACK,
-    [MACHINE_RETURNING] = DO_POLL,   [MACHINE_UNPINNING] = DO_PIN,
-    [MACHINE_RESUMING] = DO_PIN,     [MACHINE_INQUIRING] = DO_POLL,
-    [MACHINE_NARROWING] = DO_PIN,    [MACHINE_STEPPING_BACK] = DO_POLL,
-    [MACHINE_DRAINING] = DO_POLL,    [MACHINE_STOPPING] = DO_PIN,
-    [MACHINE_ENDED] = DO_EXIT,
+    [MACHINE_LOCKING] = DO_PIN,       [MACHINE_SURVEYING] = DO_POLL,
+    [MACHINE_CLEARING] = DO_CLEAR,    [MACHINE_REBASING] = DO_PIN,
+    [MACHINE_SETTLING] = DO_POLL,     [MACHINE_CHANGING] = DO_CHANGE,
+    [MACHINE_UPDATING_PIN] = DO_PIN,  [MACHINE_WATCHING] = DO_POLL,
+    [MACHINE_COMMITTING] = DO_PIN,    [MACHINE_ROLLING_BACK] = DO_ROLL_BACK,
+    [MACHINE_RETURNING] = DO_POLL,    [MACHINE_UNPINNING] = DO_PIN,
+    [MACHINE_RESUMING] = DO_PIN,      [MACHINE_INQUIRING] = DO_POLL,
+    [MACHINE_NARROWING] = DO_PIN,     [MACHINE_STEPPING_BACK] = DO_POLL,
+    [MACHINE_DRAINING] = DO_POLL,     [MACHINE_STOPPING] = DO_PIN,
+    [MACHINE_SHOWING_PAUSE] = DO_PIN, [MACHINE_ENDED] = DO_EXIT,
 };
 
 static void tell(const struct machine *machine, enum machine_news news)
@@ -341,7 +342,8 @@ static enum machine_state settle(struct machine *machine)
     return MACHINE_CHANGING;
 }
 
-/* Waits for the restarts of an earlier change, which would add to those of the first batch. */
+/* Waits for the restarts of an earlier change, which would add to those of the first batch. At a left pin, they may belong to
+ * a batch, so a pause follows them. */
 static enum machine_state drain(struct machine *machine)
 {
     const struct fleet *fleet = &machine->fleet;
@@ -352,7 +354,14 @@ static enum machine_state drain(struct machine *machine)
         restarting != 0 &&
         !has_stalled(machine, restarting, fleet->has_limit ? fleet->wait_ms : FLEET_RESTART_MS);
 
-    if (PLANT(LAST_BATCH_NOT_AWAITED, false, is_early || is_awaited)) {
+    if (is_awaited) {
+        machine->pause_until_ms = 0;
+    } else if (machine->leftover != LEFTOVER_NONE && machine->pause_until_ms == 0) {
+        machine->pause_until_ms =
+            machine->now_ms + PLANT(LEFT_PIN_SKIPS_PAUSE, 0, machine->policy->pause_ms);
+    }
+    bool is_pausing = machine->now_ms < machine->pause_until_ms;
+    if (PLANT(LAST_BATCH_NOT_AWAITED, false, is_early || is_awaited || is_pausing)) {
         tell(machine, NEWS_PROGRESS);
         return MACHINE_DRAINING;
     }
@@ -392,11 +401,14 @@ static enum machine_state after_survey(struct machine *machine, const Wire__Roll
         tell(machine, NEWS_HOSTS_MISSING);
         return leave(machine);
     }
+    if (machine->policy->pause_ms != 0 && machine->fleet.batches.size == 0) {
+        tell(machine, NEWS_PAUSE_UNUSED);
+    }
     if (machine->is_untested && row->batch != 0 &&
         !PLANT(ABORT_MOVES_PIN, machine->policy->aborts, false)) {
         machine->leftover = LEFTOVER_HOSTS_AHEAD;
         machine->began_ms = machine->now_ms;
-        return MACHINE_DRAINING;
+        return machine->policy->pause_ms != 0 ? MACHINE_SHOWING_PAUSE : MACHINE_DRAINING;
     }
     if (machine->is_untested || machine->policy->aborts) {
         return MACHINE_CLEARING;
@@ -409,6 +421,7 @@ static enum machine_state after_survey(struct machine *machine, const Wire__Roll
 static void begin_wait(struct machine *machine)
 {
     machine->is_baking = false;
+    machine->pause_until_ms = 0;
     machine->calls_roll = false;
     machine->began_ms = machine->now_ms;
     machine->until_ms = machine->policy->has_limit ? machine->now_ms + machine->policy->wait_ms : 0;
@@ -467,7 +480,7 @@ static void time_stage(struct machine *machine)
     bool has_advanced =
         pending < machine->fewest_awaited || machine->verdict.outcome == STAGE_PASSES;
 
-    if (has_advanced && !machine->is_baking) {
+    if (has_advanced && !machine_is_resting(machine)) {
         machine->fewest_awaited = pending;
         machine->slowest_ms = MAX(machine->slowest_ms, machine->now_ms - machine->began_ms);
     }
@@ -496,39 +509,21 @@ static enum machine_state end_stage(struct machine *machine)
 
 static enum machine_state watch(struct machine *machine, const struct machine_event *event)
 {
-    const struct fleet_verdict *verdict = &machine->verdict;
-    uint64_t bake_ms = machine->policy->bake_ms;
-
     if (event->is_superseded) {
         return give_way(machine, event->is_rolled_back ? DEPLOY_REFUSED : DEPLOY_SUPERSEDED);
     }
     time_stage(machine);
     spare_silent_hosts(machine);
-    if (verdict->may_grow ||
-        (verdict->outcome == STAGE_PASSES && machine->fleet.batches.has_next)) {
-        return begin_stage(machine, machine->stage); /* Each such round gains a host. */
-    }
-    bool bakes = verdict->outcome == STAGE_PASSES && PLANT(BAKE_SKIPPED, false, bake_ms != 0);
-    if (bakes && !machine->is_baking) {
-        machine->is_baking = true;
-        machine->until_ms = machine->now_ms + bake_ms;
-        tell(machine, NEWS_BAKE_BEGINS);
-        return machine->feature_level >= FEATURE_STAGES ? MACHINE_UPDATING_PIN : MACHINE_WATCHING;
-    }
-    /* A host that has come late proves nothing until it has baked too. */
-    bool is_baked = event->synced_ms >= machine->until_ms && verdict->proven_ms >= bake_ms;
-    if (bakes && !is_baked) {
-        machine->calls_roll = false;
-    }
-    if (bakes && !is_baked && event->synced_ms >= machine->until_ms + bake_ms + FLEET_GRACE_MS) {
-        /* One host after the other fails, so the proof would never come. */
-        machine->verdict.outcome = STAGE_UNPROVEN;
-    } else if (verdict->outcome == STAGE_WAITS || (bakes && !is_baked)) {
+    switch (bake_step(machine, event->synced_ms)) {
+    case BAKE_WATCH:
         tell(machine, NEWS_PROGRESS);
         return MACHINE_WATCHING;
-    } else if (bakes && PLANT(SILENCE_PASSES_BAKE, false, !machine->calls_roll)) {
-        machine->calls_roll = true;
+    case BAKE_UPDATE_PIN:
         return MACHINE_UPDATING_PIN;
+    case BAKE_GROW:
+        return begin_stage(machine, machine->stage); /* Each such round gains a host. */
+    case BAKE_END_STAGE:
+        break;
     }
     return end_stage(machine);
 }
@@ -695,6 +690,9 @@ static enum machine_state after_success(struct machine *machine, const struct ma
     case MACHINE_RETURNING:
     case MACHINE_INQUIRING:
         return after_poll(machine, event);
+    case MACHINE_SHOWING_PAUSE:
+        tell(machine, NEWS_PAUSE_BEGINS);
+        return MACHINE_DRAINING;
     case MACHINE_CLEARING:
     case MACHINE_ROLLING_BACK:
         return after_restore(machine);

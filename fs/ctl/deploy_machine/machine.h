@@ -27,6 +27,7 @@
  *   a stop         any failure but that of the first batch -> STOPPING -> ENDED
  *   after a stop   SURVEYING -> DRAINING -> CLEARING -> SETTLING, and on with the new deploy
  *   its --abort    SURVEYING -> DRAINING -> CLEARING -> UPDATING_PIN, and on as a deploy
+ *   with a pause   these two, with SHOWING_PAUSE before DRAINING
  *
  * A failure before the change leads to UNPINNING. If an untested change cannot be taken out of the tree, the pin stays,
  * and ENDED follows at once. A lost session leads from any state through RESUMING, and a lost lock through
@@ -37,6 +38,8 @@ enum machine_state {
     MACHINE_LOCKING,
     /* The deploy has the lock. It does not know yet whether the pin is new, or was left by an unfinished deploy. */
     MACHINE_SURVEYING,
+    /* The first batch must wait for a pause, and the pin does not show that yet. A waiting deploy would give up too early. */
+    MACHINE_SHOWING_PAUSE,
     /* The deploy has batches, and the pin admits nobody. Some hosts may still restart for an earlier change. */
     MACHINE_DRAINING,
     /* The path may have the change of an unfinished deploy, which the pin keeps from the hosts. That is an earlier
@@ -51,8 +54,8 @@ enum machine_state {
     MACHINE_SETTLING,
     /* The pin admits nobody, and the transaction with the new version may have been applied. */
     MACHINE_CHANGING,
-    /* The path has the change. The pin does not show the next step yet: a stage, its bake, or the roll call that
-     * asks each host for a fresh report after the bake. */
+    /* The path has the change. The pin does not show the next step yet: a stage, a bake or a pause, or the roll call
+     * that asks each host for a fresh report after those two. */
     MACHINE_UPDATING_PIN,
     /* The pin admits the hosts of the stage, which has neither passed nor failed. */
     MACHINE_WATCHING,
@@ -125,6 +128,8 @@ enum machine_news {
     NEWS_BEGINS,        /* the change comes next */
     NEWS_STAGE_BEGINS,  /* also if a stage grows, as by a batch */
     NEWS_BAKE_BEGINS,
+    NEWS_PAUSE_BEGINS,
+    NEWS_PAUSE_UNUSED, /* the deploy has no batches */
     NEWS_PROGRESS,
     NEWS_BAKE_RESTARTS,
     NEWS_STAGE_ENDED,  /* `verdict` and `result` */
@@ -169,8 +174,9 @@ struct machine {
 
     uint32_t stage; /* from 1; 0 before the first stage, and after a failure */
     bool is_baking;
-    bool calls_roll;   /* the time of the bake is over, and each host must answer once more */
+    bool calls_roll;   /* the bake and the pause are over, and each host must answer once more */
     uint64_t until_ms; /* the end of the bake or of the limit of the wait; 0: none */
+    uint64_t pause_until_ms; /* the next batch begins no earlier; 0 until a pause has begun */
     struct fleet fleet;
     struct fleet_verdict verdict;           /* of the last poll */
     const struct fleet_line *unproven_line; /* the cause of that verdict, or NULL */
@@ -195,6 +201,15 @@ static inline bool machine_is_before_change(const struct machine *machine)
     return machine->state == MACHINE_SURVEYING || machine->state == MACHINE_DRAINING ||
            machine->state == MACHINE_SETTLING;
 }
+
+/* True if a stage is in its bake or in a pause. */
+static inline bool machine_is_resting(const struct machine *machine)
+{
+    return machine->stage != 0 && (machine->is_baking || machine->pause_until_ms != 0);
+}
+
+/* Returns the time that is left of the bake and the pause, or else of the limit of the wait. */
+uint64_t machine_left_ms(const struct machine *machine);
 
 /* `path` must outlive the machine. */
 void machine_init(struct machine *machine, ProtobufCBinaryData path);

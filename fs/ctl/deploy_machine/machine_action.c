@@ -4,6 +4,8 @@
  */
 #include "fs/ctl/deploy_machine/machine_action.h"
 
+#include <sys/param.h>
+
 #include "common/base/check.h"
 #include "common/base/plant.h"
 
@@ -13,6 +15,16 @@
 #define QUICK_POLL_MS     20u
 #define QUICK_POLLS_MAX   25u
 #define QUICK_REPORTS_MAX 100u
+
+uint64_t machine_left_ms(const struct machine *machine)
+{
+    uint64_t until_ms = machine->until_ms;
+
+    if (machine_is_resting(machine)) {
+        until_ms = MAX(machine->is_baking ? until_ms : 0, machine->pause_until_ms);
+    }
+    return until_ms > machine->now_ms ? until_ms - machine->now_ms : 0;
+}
 
 static Wire__Stage *describe_stage(struct machine *machine)
 {
@@ -30,9 +42,12 @@ static Wire__Stage *describe_stage(struct machine *machine)
         /* With batches, this makes an agent of 0.8.0 tell the next deploy that it is busy. */
         stage->is_repair =
             machine_is_stage_live(machine) && (machine->verdict.is_repair || stage->batch != 0);
-        stage->is_baking = machine->is_baking;
-        stage->left_ms =
-            machine->until_ms > machine->now_ms ? machine->until_ms - machine->now_ms : 0;
+        stage->is_baking = machine_is_resting(machine);
+        stage->left_ms = machine_left_ms(machine);
+    } else if (machine->state == MACHINE_SHOWING_PAUSE) {
+        stage->number = 1; /* The replicas show no stage 0. Without a rank, this admits nobody. */
+        stage->is_baking = true;
+        stage->left_ms = machine->policy->pause_ms;
     } else if (machine_is_stepping_back(machine)) {
         rollback_steps_describe(&machine->steps, stage);
         stage->number = machine->steps.stage;

@@ -31,8 +31,9 @@ struct deploy_policy {
     struct share tolerance;
     struct share required;
     uint64_t bake_ms;
-    uint64_t wait_ms; /* the limit of each wait */
-    bool has_limit;   /* the user has chosen wait_ms */
+    uint64_t pause_ms; /* between two batches */
+    uint64_t wait_ms;  /* the limit of each wait */
+    bool has_limit;    /* the user has chosen wait_ms */
     bool allows_no_hosts;
     bool aborts; /* only roll back another deploy */
 };

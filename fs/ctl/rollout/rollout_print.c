@@ -181,6 +181,9 @@ static void print_deploy(const Wire__Rollout *row)
     (void)printf("    The deploy by %s %s. To roll it back:\n", ESCAPED(row->deployer),
                  row->is_abandoned ? "has not finished" : "is running");
     rollout_print_abort(stdout, row);
+    if (row->batch != 0) {
+        (void)puts("    If that deploy was given --pause, repeat it: the pin does not store it.");
+    }
 }
 
 void rollout_print_pins(struct ctl *ctl, const struct rollout_table *table)
