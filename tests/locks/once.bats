@@ -112,7 +112,109 @@ become_guest()
     [[ $output == *'(ACCESS)' && ! -s $T/k/roots ]]
 }
 
+@test "-c gives the whole line to the shell of one host, under the lock" {
+    local mount
+    for mount in "$A" "$B"; do
+        M=$mount SHELL='' prints '' once "$mount/job" -c 'seq 3 | tac >"$M/new" && mv "$M/new" "$M/dump" && echo $0 >>"$T/ran"'
+    done
+    sync -d "$B"
+    has "$B/dump" 3 2 1
+    has "$T/ran" /bin/sh
+    SHELL=/bin/bash run -7 quorumctl lock "$A/job" -c '[[ -n $BASH ]] && flock -n -E 7 "$A/job" true'
+    next_tick
+    run -2 once "$A/job" -c echo ran
+    run -2 once "$A/job" -c true -- echo ran
+    run -2 once "$A/job" -c true -c true
+    run -2 once "$A/job" -c ''
+    run -2 once "$A/job" --command true
+    run -2 quorumctl once --check 1h "$A/job" -c true
+    run -2 quorumctl lock "$A/job" -c echo ran
+    results ok
+}
+
+# by_cron LINE: prints what cron would mail for the line. JOB stands for a caller of the present tick.
+by_cron() { (cd "$T" && setsid -w sh -c "${1/JOB/${ONCE[*]} $B/job -- seq 9}; exit" 2>&1 </dev/null); }
+
+@test "a host that skips the job warns of a redirection or a pipe, but not of a log" {
+    local line
+    prints '' by_cron 'JOB >dump'
+    by_cron 'JOB >dump' | grep "warning: .*'>'.*-c.*'>>'"
+    by_cron 'JOB | gzip >dump' | grep "warning: .*'|'"
+    by_cron 'timeout 1h JOB | gzip >dump' | grep "warning: .*'|'"
+    for line in JOB 'JOB >>log' 'JOB >/dev/null' 'JOB 2>&1 | cat' 'JOB >>log 2>&1'; do
+        prints '' by_cron "$line"
+    done
+    # A warning would be in the log.
+    by_cron 'exec >mail 2>&1; (JOB 2>>log)'
+    by_cron 'exec >mail; rm mail; JOB 2>>log'
+    ONCE+=(--json)
+    prints '' by_cron 'JOB >>log | cat'
+    prints '' by_cron 'JOB >dump'
+    [[ ! -s $T/log && ! -s $T/dump ]]
+}
+
 # bats file_tags=large
+
+@test "a host that skips the job silently runs what follows it, and empties the file of '>f 2>&1'" {
+    once "$A/job" -- true
+    echo precious | tee "$T/old" "$T/older" >"$T/dump"
+    prints '' by_cron 'JOB && rm old'
+    prints '' by_cron 'JOB; rm older'
+    prints '' by_cron 'JOB >dump 2>&1'
+    [[ ! -e $T/old && ! -e $T/older && ! -s $T/dump ]]
+}
+
+@test "the journal gets the result of the run that has the tick" {
+    run -3 once "$A/job" -- sh -c 'exit 3'
+    : >"$T/journal"
+    JOURNAL_STREAM=$(stat -c %d:%i "$T/journal") once "$A/job" -- true >>"$T/journal" 2>&1
+    grep "^<6>.*$(uname -n) has the tick .* (exit-3)$" "$T/journal"
+    JOURNAL_STREAM=$(stat -c %d:%i "$T/journal") prints '' by_cron JOB
+}
+
+@test "a week begins on Monday, a month on its first day, and no other period exceeds a day" {
+    can_jump || skip "faketime and sanitizers do not go together"
+    local start per
+    for start in '2028-02-27 23:00' '2028-02-28 01:00' '2028-02-29 23:00' '2028-03-01 01:00'; do
+        for per in 7d month; do
+            TZ=XXX-9 FAKETIME_DONT_FAKE_MONOTONIC=1 faketime -m "$start" quorumctl once --per "$per" "$A/$per" -- true
+        done
+    done
+    sync -d "$A"
+    prints 'TICK 2028-02-21T00:00:00 2028-02-28T00:00:00' eval 'cut -d " " -f 1 "$A/7d" | xargs'
+    prints 'TICK 2028-02-01T00:00:00 2028-03-01T00:00:00' eval 'cut -d " " -f 1 "$A/month" | xargs'
+    for per in 2d 14d 30d months ''; do
+        run -2 quorumctl once --per "$per" "$A/job" -- true
+    done
+}
+
+# start_foreign_work COMMAND...: the user 1000 runs this command around work of the user 1001, as sudo would. Sets CALLER and WORK.
+start_foreign_work()
+{
+    rm -f "$T/work"
+    in_background setpriv --reuid 1000 --regid 1000 --clear-groups --inh-caps +setuid --ambient-caps +setuid "$T/quorumctl" "$@" -- \
+        sh -c 'setpriv --reuid 1001 sh -c "echo \$\$; exec sleep 1000"; exit' >"$T/work" 2>"$T/said"
+    CALLER=$!
+    wait_for 30 test -s "$T/work"
+    WORK=$(<"$T/work")
+}
+
+@test "work of another user is named, and not promised a kill, after a lost session, a signal or the death of the keeper" {
+    become_guest
+    local command status
+    for command in once lock elect; do
+        start_foreign_work "$command" "$T/k/$command"
+        case $command in
+        once) ctl_any sync && ctl_any session kill "$(ctl_any session ls | awk '$4 == 1 { print $1 }')" && status=123 ;;
+        lock) kill -TERM "$CALLER" && status=143 ;;
+        elect) kill -KILL "$(keeper_of "$CALLER")" && status=125 ;;
+        esac
+        wait_for 30 grep "may not stop the process $WORK (.*root's own crontab or unit" "$T/said" || { cat "$T/said" && kill "$WORK" && false; }
+        kill "$WORK"
+        ends_with "$status" "$CALLER"
+        run -1 grep 'are killed' "$T/said"
+    done
+}
 
 @test "a loser names the winner at a terminal" {
     once "$A/job" -- true

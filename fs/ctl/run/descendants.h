@@ -12,6 +12,8 @@
 
 #include <sys/types.h>
 
+#define FAMILY_GENERATIONS_MAX 32u /* of one walk through /proc */
+
 struct family {
     pid_t program; /* pid, also of its process group; 0 before the program starts */
     /* This process had no children before family_begin, and the kernel can list the process's children. */

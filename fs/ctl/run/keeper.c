@@ -10,6 +10,8 @@
  */
 #include "fs/ctl/run/keeper.h"
 
+#include <errno.h>
+#include <stdlib.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -29,18 +31,31 @@
 
 /* ---- the end of the program ---- */
 
+/* Returns true if there are any. */
+static bool name_survivors(struct keeper *keeper)
+{
+    const struct survivors found = survivors_find(&keeper->family);
+
+    survivors_warn(&found, keeper->path, &keeper->named_survivors);
+    return found.count != 0;
+}
+
 static void kill_all(struct keeper *keeper)
 {
     prober_stop(&keeper->prober);
+    const struct survivors found = survivors_find(&keeper->family);
     keeper->is_killing = true;
     keeper->ctl->interrupted = true;
     family_kill(&keeper->family);
+    survivors_warn(&found, keeper->path, &keeper->named_survivors);
 }
 
 static void terminate_program(struct keeper *keeper)
 {
     prober_stop(&keeper->prober);
-    (void)kill(-keeper->family.program, SIGTERM);
+    if (kill(-keeper->family.program, SIGTERM) != 0 && errno == EPERM) {
+        (void)name_survivors(keeper);
+    }
     (void)kill(-keeper->family.program, SIGCONT);
 }
 
@@ -58,12 +73,14 @@ static void on_workers_overdue(uv_timer_t *timer)
 
 static void on_workers_slow(uv_timer_t *timer)
 {
-    const struct keeper *keeper = timer->data;
+    struct keeper *keeper = timer->data;
     uint32_t left_ms = STOP_GRACE_MS - QUIET_MS;
 
-    message_print(LOG_LEVEL_INFO, keeper->path,
-                  "waiting for the program's workers; they are killed in %u s",
-                  left_ms / SECOND_MS);
+    if (!name_survivors(keeper)) {
+        message_print(LOG_LEVEL_INFO, keeper->path,
+                      "waiting for the program's workers; they are killed in %u s",
+                      left_ms / SECOND_MS);
+    }
     (void)uv_timer_start(timer, on_workers_overdue, left_ms, /* repeat */ 0);
 }
 
@@ -164,7 +181,9 @@ static void forward_signal(struct keeper *keeper, int number)
             (void)tcsetpgrp(STDIN_FILENO, program);
         }
     }
-    (void)kill(-program, number);
+    if (kill(-program, number) != 0 && errno == EPERM && launcher_asks_to_end(number)) {
+        (void)name_survivors(keeper);
+    }
 }
 
 /* The program and its writes have ended, so giving up only makes the lock last longer. A further signal adds no time. */
@@ -364,6 +383,37 @@ bool keeper_take_options(struct keeper *keeper)
 
     keeper->session_ms = (uint32_t)session_ms;
     return is_valid;
+}
+
+bool keeper_take_program(struct keeper *keeper)
+{
+    static char default_shell[] = "/bin/sh";
+    static char option[] = "-c";
+    const struct ctl *ctl = keeper->ctl;
+    const char *lines[CTL_LIST_MAX + 1];
+    size_t count = ctl_values(ctl, KEEPER_LINE, lines);
+    const char *problem = NULL;
+
+    if (count == 0 && (!ctl->dashes || ctl->argc < 2)) {
+        problem = "missing program after --, or line after -c";
+    } else if (count > 1 || (count == 1 && ctl->argc != 1)) {
+        problem = "-c takes the whole line as one argument, in quotes, and no program besides";
+    } else if (count == 1 && lines[0][0] == '\0') {
+        problem = "the line of -c is empty; is a variable empty?";
+    }
+    if (problem != NULL) {
+        (void)ctl_usage(ctl, "%s", problem);
+        return false;
+    }
+    keeper->program = ctl->argv + 1;
+    if (count == 1) {
+        char *shell = getenv("SHELL");
+        keeper->shell_argv[0] = shell != NULL && shell[0] != '\0' ? shell : default_shell;
+        keeper->shell_argv[1] = option;
+        keeper->shell_argv[2] = (char *)(uintptr_t)lines[0]; /* exec does not write to it. */
+        keeper->program = keeper->shell_argv;
+    }
+    return true;
 }
 
 enum ctl_exit keeper_stop_code(const struct keeper *keeper)

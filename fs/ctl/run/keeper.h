@@ -14,9 +14,12 @@
 #include "fs/ctl/run/launcher.h"
 #include "fs/ctl/run/lease_guard.h"
 #include "fs/ctl/run/prober.h"
+#include "fs/ctl/run/survivors.h"
 
 /* The id of --session-timeout, which has no short option. */
 #define KEEPER_TIMEOUT 1
+/* The option -c, which has no long form. A command lists it in `many`, so that a second one can be refused. */
+#define KEEPER_LINE 'c'
 
 /* Why the keeper has asked the program to end. */
 enum termination {
@@ -45,7 +48,8 @@ struct keeper {
     uint64_t granted_zxid;
 
     /* Private to keeper.c. */
-    bool covers_writes; /* the lock's path is in a mount (mount_writes.h) */
+    char *shell_argv[4]; /* `program` for the option -c */
+    bool covers_writes;  /* the lock's path is in a mount (mount_writes.h) */
     struct launcher launcher;
     int stop_signal; /* signal received before the program started, or 0 */
     bool orphaned;   /* the launcher is gone */
@@ -60,6 +64,7 @@ struct keeper {
     uint64_t losses_at_start; /* value of `losses` when the program started */
     struct lease_guard lease_guard;
     struct family family;
+    struct survivors named_survivors;
     size_t closing; /* handles that are being closed */
     uv_signal_t signals[LAUNCHER_SIGNALS];
     uv_poll_t alive;
@@ -69,6 +74,9 @@ struct keeper {
 
 /* Parses --session-timeout. On failure, prints an error and returns false; the caller then exits with CTL_USAGE. */
 bool keeper_take_options(struct keeper *keeper);
+
+/* Sets keeper->program to the arguments after `--`, or to $SHELL with the line of -c. Fails as keeper_take_options does. */
+bool keeper_take_program(struct keeper *keeper);
 
 /* Forks as launcher_run does. The keeper process connects and calls keeper.work. Call after ctl_path. */
 enum ctl_exit keeper_launch(struct keeper *keeper, bool again);

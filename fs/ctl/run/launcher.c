@@ -19,6 +19,7 @@
 #include "common/base/logging.h"
 #include "fs/ctl/run/descendants.h"
 #include "fs/ctl/run/mount_writes.h"
+#include "fs/ctl/run/survivors.h"
 
 #define WAIT_MS_MAX 3600000u /* longest wait for a signal */
 
@@ -98,7 +99,9 @@ static struct outcome supervise_keeper(const struct launcher *launcher, pid_t ke
 static void end_program(const struct launcher *launcher, struct family *family)
 {
     family->program = atomic_load(&launcher->shared->program);
+    const struct survivors found = survivors_find(family);
     family_kill(family);
+    survivors_warn(&found, /* path */ NULL, &(struct survivors){.count = 0});
     while (!family->is_empty) {
         family_pause(family);
         family_kill(family);

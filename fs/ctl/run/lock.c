@@ -46,10 +46,7 @@ static enum ctl_exit run(struct ctl *ctl)
 {
     const bool *given = ctl->given;
     struct locking locking = {
-        .keeper = {.ctl = ctl,
-                   .needs_session = true,
-                   .program = ctl->argv + 1,
-                   .work = take_and_run},
+        .keeper = {.ctl = ctl, .needs_session = true, .work = take_and_run},
         .wanted = {.kind = WIRE__KIND__KIND_FILE,
                    .space = given['n'] ? WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS
                                        : WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
@@ -67,11 +64,8 @@ static enum ctl_exit run(struct ctl *ctl)
     if (given['w'] && given[NOWAIT]) {
         return ctl_usage(ctl, "--wait and --nowait cannot be used together");
     }
-    if (!keeper_take_options(&locking.keeper)) {
+    if (!keeper_take_options(&locking.keeper) || !keeper_take_program(&locking.keeper)) {
         return CTL_USAGE;
-    }
-    if (!ctl->dashes || ctl->argc < 2) {
-        return ctl_usage(ctl, "missing program after --");
     }
     /* As with flock(1), a wait of 0 means to try once. */
     locking.wanted.nowait = given[NOWAIT] || (given['w'] && locking.wait_ms == 0);
@@ -83,13 +77,14 @@ static enum ctl_exit run(struct ctl *ctl)
 
 const struct command command_lock = {
     .name = "lock",
-    .arguments = "PATH -- PROGRAM [ARGUMENT]...",
+    .arguments = "PATH {-c LINE | -- PROGRAM [ARGUMENT]...}",
     .summary = "run a program while holding a lock",
     .help = "Run a program while holding the lock of a node, which is created as an empty\n"
             "file if it is missing. The lock is the node's flock: flock(1) on a mounted file\n"
             "waits in the same fair queue. In the program's environment, QUORUMFS_LOCK is\n"
             "the path and QUORUMFS_FENCE is a number that grows with each holder.\n"
             "\n"
+            "  -c LINE                run this line with $SHELL, in place of a PROGRAM\n"
             "  -s, --shared           allow other shared holders at the same time\n"
             "  -n, --slots N          act as a semaphore with up to N holders; the semaphore\n"
             "                         is independent of the node's flock\n"
@@ -106,11 +101,13 @@ const struct command command_lock = {
             "Exit status: that of the program (128+N: signal N), 122 the lock was not free in\n"
             "time, 123 the lock was lost, 125 quorumctl failed or the mount lost the output,\n"
             "126 the program cannot be run, 127 there is no such program.\n",
-    .options = {{'s', "shared", false},
+    .options = {{KEEPER_LINE, NULL, true},
+                {'s', "shared", false},
                 {'n', "slots", true},
                 {'w', "wait", true},
                 {NOWAIT, "nowait", false},
                 {KEEPER_TIMEOUT, "session-timeout", true}},
+    .many = {KEEPER_LINE},
     .arguments_min = 1,
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,

@@ -7,15 +7,18 @@
  *   2. The program starts only after this caller has written `running`, in the session that has the lock.
  *   3. A caller with a claim exits with 0 only if its program has succeeded, or another try has settled the tick.
  */
+#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/logging.h"
+#include "common/host/parse.h"
 #include "fs/ctl/run/acquire.h"
 #include "fs/ctl/run/once_check.h"
 #include "fs/ctl/run/record_file.h"
+#include "fs/ctl/run/redirection.h"
 
 /* The ids of the options, which have no short form. */
 #define PER       2
@@ -24,6 +27,7 @@
 
 #define NS_PER_S           INT64_C(1000000000)
 #define DAY_MS             UINT64_C(86400000)
+#define WEEK_MS            (7 * DAY_MS)
 #define PER_MS_DEFAULT     60000u          /* the resolution of cron */
 #define TIMEOUT_MS_DEFAULT 60000u          /* outlasts a restart of all replicas */
 #define AGE_MS_MAX         (3650 * DAY_MS) /* longer than the period of any job */
@@ -31,6 +35,7 @@
 struct once {
     struct keeper keeper; /* must be first: claim_and_run casts its address to this struct */
     uint32_t timeout_ms;  /* of each step before the program */
+    pid_t parent;         /* of the launcher */
     struct tick_caller caller;
     struct record_file file; /* as it was last read or written */
 };
@@ -62,13 +67,30 @@ static enum ctl_exit fail(const struct once *once, enum err err)
     return record_file_fail(keeper->ctl, err);
 }
 
-/* cron would mail any output. */
+static void warn_of_redirection(const struct once *once)
+{
+    enum redirection redirection = redirection_of_output(once->parent);
+
+    if (redirection != REDIRECTION_NONE) {
+        message_warn_about(
+            once->keeper.path, ERR_OK,
+            "this host skips the job, so its '%s' gets no output, which can replace "
+            "the job's result; put the whole line into -c '...', or use '>>' for a log",
+            redirection == REDIRECTION_FILE ? ">" : "|");
+    }
+}
+
 static enum ctl_exit leave_to_others(const struct once *once)
 {
     const struct run *other = tick_last_try(&once->file.record, &once->caller.run);
+    bool has_journal = logging_priority(LOG_LEVEL_INFO)[0] != '\0';
 
     CHECK(other != NULL);
-    if (isatty(STDERR_FILENO)) {
+    if (!once->keeper.ctl->json) {
+        warn_of_redirection(once);
+    }
+    /* cron would mail this line. But without it, the restart of a failed unit would look like a good run. */
+    if (isatty(STDERR_FILENO) || has_journal) {
         message_print(LOG_LEVEL_INFO, once->keeper.path, "nothing to do: %s has the tick %s (%s)",
                       other->host, other->tick.text, record_result(other).text);
     }
@@ -289,15 +311,35 @@ static enum ctl_exit claim_and_run(struct keeper *keeper)
 
 /* ---- the command line ---- */
 
+/* Prints an error if it returns false. */
+static bool take_period(const struct ctl *ctl, int64_t *out_per_s)
+{
+    const char *text = ctl->value[PER];
+    uint64_t per_ms = PER_MS_DEFAULT;
+
+    if (text != NULL && strcmp(text, "month") == 0) {
+        *out_per_s = TICK_MONTH;
+        return true;
+    }
+    if ((text != NULL && parse_duration(text, SECOND_MS, SECOND_MS, WEEK_MS, &per_ms) != ERR_OK) ||
+        per_ms % SECOND_MS != 0 || (DAY_MS % per_ms != 0 && per_ms != WEEK_MS)) {
+        (void)ctl_usage(ctl, "--per must be 7d, month, or whole seconds that divide a day, such as "
+                             "10m, 6h or 1d");
+        return false;
+    }
+    *out_per_s = (int64_t)(per_ms / SECOND_MS);
+    return true;
+}
+
 /* Call before anything that can wait, or the tick could be a later one than that of cron. */
-static void name_run(struct run *run, uint64_t per_ms)
+static void name_run(struct run *run, int64_t per_s)
 {
     const time_t now_s = clock_realtime_ns() / NS_PER_S;
     char host[RECORD_HOST_BYTES] = "";
     struct tm local;
 
     CHECK(localtime_r(&now_s, &local) != NULL);
-    run->tick = tick_name(now_s, local.tm_gmtoff, (int64_t)(per_ms / SECOND_MS));
+    run->tick = tick_name(now_s, local.tm_gmtoff, per_s);
     (void)gethostname(host, sizeof host - 1);
     record_set_host(run, host);
 }
@@ -305,30 +347,21 @@ static void name_run(struct run *run, uint64_t per_ms)
 static enum ctl_exit run_job(struct ctl *ctl)
 {
     struct once once = {
-        .keeper = {.ctl = ctl,
-                   .needs_session = true,
-                   .program = ctl->argv + 1,
-                   .work = claim_and_run},
+        .keeper = {.ctl = ctl, .needs_session = true, .work = claim_and_run},
         .timeout_ms = ctl->timeout_given ? ctl->timeout_ms : TIMEOUT_MS_DEFAULT,
+        .parent = getppid(),
     };
-    uint64_t per_ms = PER_MS_DEFAULT;
+    int64_t per_s = 0;
     uint64_t retries = 0;
 
-    if (!ctl_duration(ctl, ctl->value[PER], SECOND_MS, SECOND_MS, DAY_MS, &per_ms) ||
+    if (!take_period(ctl, &per_s) ||
         !ctl_number(ctl, RETRIES, 0, RECORD_TRIES_MAX - 1, &retries, "a number from 0 to %u",
                     RECORD_TRIES_MAX - 1) ||
-        !keeper_take_options(&once.keeper)) {
+        !keeper_take_options(&once.keeper) || !keeper_take_program(&once.keeper)) {
         return CTL_USAGE;
     }
-    if (DAY_MS % per_ms != 0 || per_ms % SECOND_MS != 0) {
-        return ctl_usage(ctl,
-                         "--per must be whole seconds that divide a day, such as 10m, 6h or 1d");
-    }
-    if (!ctl->dashes || ctl->argc < 2) {
-        return ctl_usage(ctl, "missing program after --");
-    }
     once.caller.retries = (uint32_t)retries;
-    name_run(&once.caller.run, per_ms);
+    name_run(&once.caller.run, per_s);
     enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
     if (err != ERR_OK) {
         return ctl_fail(ctl, ctl->argv[0], err);
@@ -344,7 +377,8 @@ static enum ctl_exit run(struct ctl *ctl)
     if (!ctl->given[CHECK_AGE]) {
         return run_job(ctl);
     }
-    if (ctl->argc != 1 || ctl->given[PER] || ctl->given[RETRIES] || ctl->given[KEEPER_TIMEOUT]) {
+    if (ctl->argc != 1 || ctl->given[PER] || ctl->given[RETRIES] || ctl->given[KEEPER_TIMEOUT] ||
+        ctl->given[KEEPER_LINE]) {
         return ctl_usage(ctl, "--check runs nothing, and takes only a time and a path");
     }
     if (!ctl_duration(ctl, ctl->value[CHECK_AGE], SECOND_MS, SECOND_MS, AGE_MS_MAX, &age_ms)) {
@@ -359,15 +393,20 @@ static enum ctl_exit run(struct ctl *ctl)
 
 const struct command command_once = {
     .name = "once",
-    .arguments = "PATH [-- PROGRAM [ARGUMENT]...]",
+    .arguments = "PATH [-c LINE | -- PROGRAM [ARGUMENT]...]",
     .summary = "run a cron job on only one of its hosts",
     .help = "Run a program on one of the hosts that start this command in the same minute,\n"
             "each by its own clock. The others exit quietly with 0. PATH is the job's lock,\n"
             "as for `quorumctl lock`, and a text file that lists its last 100 runs. Give each\n"
             "job its own. In an outage, the command waits for 60 s, or for --timeout.\n"
             "\n"
-            "      --per TIME         run once in each TIME since local midnight; it must\n"
-            "                         divide a day (default 1m)\n"
+            "A host that skips the job still runs the rest of its shell's line. So put each\n"
+            "'>', '|' and '&&' of the job into -c, as in this line for /etc/cron.d:\n"
+            "0 3 * * * root quorumctl once /mnt/q/jobs/report.runs -c 'report && publish'\n"
+            "\n"
+            "  -c LINE                run this line with $SHELL, in place of a PROGRAM\n"
+            "      --per TIME         run once in each TIME since local midnight, which must\n"
+            "                         divide a day (default 1m); or 7d, from Monday; or month\n"
             "      --retries N        up to N other hosts wait, and run the program in turn\n"
             "                         until one succeeds\n"
             "      --session-timeout TIME\n"
@@ -376,10 +415,12 @@ const struct command command_once = {
             "                         TIME, with 1 if none has, with 125 if that is unknown\n"
             "\n"
             "Exit status: as for `quorumctl lock`; 122 means that an older run has the lock.\n",
-    .options = {{PER, "per", true},
+    .options = {{KEEPER_LINE, NULL, true},
+                {PER, "per", true},
                 {RETRIES, "retries", true},
                 {KEEPER_TIMEOUT, "session-timeout", true},
                 {CHECK_AGE, "check", true}},
+    .many = {KEEPER_LINE},
     .arguments_min = 1,
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,

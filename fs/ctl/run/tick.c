@@ -11,10 +11,13 @@
 
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 
 #include "common/base/check.h"
 
-#define HOUR_S 3600
+#define HOUR_S   3600
+#define DAY_S    INT64_C(86400)
+#define MONDAY_S (4 * DAY_S) /* the first one of 1970 */
 /* Clocks differ, so a success may lie a little ahead. One that lay far ahead would hide all failures until then. */
 #define AHEAD_S_MAX HOUR_S
 
@@ -105,13 +108,26 @@ static void remove_claims(struct record *record, const struct run *own)
     }
 }
 
+/* Returns the local time since the start of the tick. */
+static int64_t elapsed_in_tick_s(int64_t local_s, int64_t per_s)
+{
+    const time_t time_s = local_s;
+    struct tm date;
+
+    if (per_s != TICK_MONTH) {
+        return ((local_s - MONDAY_S) % per_s + per_s) % per_s;
+    }
+    CHECK(gmtime_r(&time_s, &date) != NULL);
+    return (date.tm_mday - 1) * DAY_S + (local_s % DAY_S + DAY_S) % DAY_S;
+}
+
 /* An hour repeats when summer time ends, so short ticks need UTC. A day then has two offsets, so long ticks need local
  * time. */
 struct record_word tick_name(int64_t now_s, int64_t offset_s, int64_t per_s)
 {
     int64_t local_s = now_s + offset_s;
-    int64_t elapsed_s = (local_s % per_s + per_s) % per_s;
-    bool is_utc = per_s <= HOUR_S;
+    int64_t elapsed_s = elapsed_in_tick_s(local_s, per_s);
+    bool is_utc = per_s != TICK_MONTH && per_s <= HOUR_S;
 
     return record_time((is_utc ? now_s : local_s) - elapsed_s, is_utc);
 }

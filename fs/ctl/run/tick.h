@@ -25,6 +25,8 @@
 
 #include "fs/ctl/run/record.h"
 
+#define TICK_MONTH INT64_C(-1) /* in place of a length: a month of the calendar */
+
 struct tick_caller {
     struct run run; /* the line that the caller wants to write; its claim sets the try */
     uint32_t retries;
@@ -46,7 +48,8 @@ enum tick_progress {
     TICK_SETTLED, /* a try has succeeded or was busy, so no further one runs */
 };
 
-/* Names the tick of `now_s` on a host whose local time is `offset_s` ahead of UTC. `per_s` divides a day. */
+/* Names the tick of `now_s` on a host whose local time is `offset_s` ahead of UTC. `per_s` divides a day, or is a week,
+ * which begins on Monday, or TICK_MONTH. */
 struct record_word tick_name(int64_t now_s, int64_t offset_s, int64_t per_s);
 
 /* Tries to move the caller's line to caller->run.state, which is not RUN_LOST. Only TICK_WRITE changes the record. */

@@ -223,6 +223,11 @@ static bool help_begins_a_line_with(const struct ctl_option *option)
     char with_letter[64];
     char without[64];
 
+    if (option->long_name == NULL) {
+        (void)snprintf(with_letter, sizeof with_letter, "\n  -%c ", option->letter);
+        const char *line = strstr(output, with_letter);
+        return line != NULL && (line[strlen(with_letter)] != ' ') == option->has_value;
+    }
     (void)snprintf(with_letter, sizeof with_letter, "\n  -%c, --%s ", option->letter,
                    option->long_name);
     (void)snprintf(without, sizeof without, "\n      --%s ", option->long_name);

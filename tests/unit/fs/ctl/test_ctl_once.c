@@ -4,6 +4,8 @@
  */
 #include "fs/ctl/run/tick.h"
 
+#include <time.h>
+
 #include "tests/lib/rounds.h"
 #include "tests/lib/test.h"
 
@@ -105,6 +107,72 @@ TEST(ticks_count_from_local_midnight_also_when_summer_time_ends)
                             tick_name(THREE + HOUR, HOUR, HOUR).text);
     assert_string_equal(tick_name(THREE, 2 * HOUR, 2 * HOUR).text,
                         tick_name(THREE + HOUR, HOUR, 2 * HOUR).text);
+}
+
+/* Returns the tick, and sets `out_period` to the C library's name for the same week or month. */
+static struct record_word local_tick(time_t now_s, int64_t per_s, struct record_word *out_period)
+{
+    struct tm local;
+
+    assert_non_null(localtime_r(&now_s, &local));
+    assert_true(strftime(out_period->text, sizeof out_period->text,
+                         per_s == TICK_MONTH ? "%Y-%m" : "%G-%V", &local) != 0);
+    return tick_name(now_s, local.tm_gmtoff, per_s);
+}
+
+static void expect_start_of_period(struct record_word tick, int64_t per_s)
+{
+    struct tm start = {0};
+    const char *rest = strptime(tick.text, "%Y-%m-%d", &start);
+
+    assert_non_null(rest);
+    assert_string_equal(rest, "T00:00:00");
+    assert_int_equal(per_s == TICK_MONTH ? start.tm_mday : start.tm_wday, 1);
+}
+
+TEST(two_starts_share_a_tick_only_within_a_week_or_month_of_the_local_calendar)
+{
+    /* Summer time in both hemispheres, also of half an hour, and with changes at the start of a week or a month. */
+    static const char *const zones[] = {"UTC0",
+                                        "CET-1CEST,M3.5.0,M10.5.0/3",
+                                        "AAA-10:30BBB-11,M10.1.0,M4.1.0",
+                                        "AAA+4BBB,M9.1.1/0,M4.1.1/0",
+                                        "AAA-3:30BBB,J60/0,J305/0",
+                                        "AAA-14",
+                                        "AAA+12"};
+    /* 2000 and 2028 are leap years, and 2100 is none. 2026 has 53 weeks. */
+    static const int64_t years[] = {2000, 2026, 2028, 2100};
+    unsigned leap_days = 0;
+
+    for (unsigned seed = 1; seed <= test_rounds(56); seed++) {
+        unsigned random = seed;
+        int64_t per_s = seed / 28 % 2 == 0 ? TICK_MONTH : 7 * DAY;
+        int64_t first_s = (years[seed % 4] - 1970) * 1461 * DAY / 4 - 10 * DAY;
+        struct record_word last_period;
+
+        assert_int_equal(setenv("TZ", zones[seed % 7], 1), 0);
+        tzset();
+        struct record_word last_tick = local_tick(first_s, per_s, &last_period);
+        for (int64_t step_s = first_s; step_s < first_s + 385 * DAY;
+             step_s += (1 + rand_r(&random) % 6) * HOUR / 2) {
+            /* The last second of a period, or its first one, if the step lies on its border. */
+            time_t now_s = step_s - rand_r(&random) % 2;
+            struct record_word period;
+            struct record_word tick = local_tick(now_s, per_s, &period);
+            bool is_new = strcmp(period.text, last_period.text) != 0;
+            if (is_new != (strcmp(tick.text, last_tick.text) != 0)) {
+                fail_msg("seed %u: the tick %s in %s follows %s in %s", seed, tick.text,
+                         period.text, last_tick.text, last_period.text);
+            }
+            expect_start_of_period(tick, per_s);
+            leap_days += strstr(record_time(now_s, true).text, "-02-29") != NULL;
+            last_tick = tick;
+            last_period = period;
+        }
+    }
+    assert_int_equal(unsetenv("TZ"), 0);
+    tzset();
+    assert_true(leap_days > 0);
 }
 
 TEST(a_full_record_keeps_the_last_success_and_the_current_run)
