@@ -85,8 +85,22 @@ site() { echo "server { listen 80; $1 }" >nginx/sites-available/default; }
     git -C nginx add .
     git -C nginx -c user.name=test -c user.email=test@example.org commit -qm 'third version'
     follow 'In a pipeline' 1
+    export SECRETS='{"password": "sesame"}'
     follow 'In a pipeline' 2
-    prints 'done' jq -r .result deploy.json
     [[ $(ctl 1 log /config/nginx) == *'note: '*' third version' ]]
+    all_answer v3
+    site 'sevrer_name example.org;'
+    run -3 follow 'In a pipeline' 2
+    [[ $output == *'"sevrer_name" in /etc/nginx/sites-enabled/default:1'* ]]
+
+    # The commands for a service that restarts.
+    good=$(ctl 1 --json rollout status /config/nginx | jq '.paths[0].zxid')
+    in_batches() { bash -ec "$(block 'A service that restarts' "$1" | sed "s/app/nginx/g; s/30s/100ms/; s/yesterday/$good/")" 2>&1; }
+    site 'return 200 v4;'
+    run -0 in_batches 1
+    [[ $output == *'pausing'*'before batch 5'*'5 hosts run'* ]]
+    all_answer v4
+    run -0 in_batches 2
+    [[ $output == *'pausing'*'before batch 5'*'5 hosts run'* ]]
     all_answer v3
 }

@@ -3,6 +3,7 @@
 #
 # The manual's cron file and timer for `quorumctl once`, on three machines with Debian's cron and systemd. The job writes its
 # tick to a log on its own machine. Both schedulers run side by side. CRON_TICKS=2 is the number of minutes to judge.
+# The job of cron also prints a dump, which ends with its tick. Machine 3 starts it late, and then logs what the dump has.
 #
 # bats file_tags=large
 
@@ -13,6 +14,8 @@ load ../lib/machines
 load ../lib/recipes
 
 TIMER_S=60
+LATE_S=20
+DUMP_LINES=100000
 
 # The job's argument is the name of its log. The callers log their ends, and their output, to NAME.calls.
 schedule()
@@ -21,13 +24,25 @@ schedule()
 mv /usr/bin/quorumctl /usr/local/bin # as from the archive
 cat >/usr/local/bin/backup <<'JOB'
 #!/bin/sh
-echo \$((\$(date +%s) / \$2)) >>/var/log/\$1
+tick=\$((\$(date +%s) / \${2:-60}))
+echo \$tick >>/var/log/\${1:-cron}
+[ \$# = 0 ] || exit 0
+seq $DUMP_LINES
+[ ! -e /mnt/q/fail ] && echo \$tick
 JOB
-chmod +x /usr/local/bin/backup
-touch /var/log/{cron,timer}{,.calls}
+cat >/usr/local/bin/after <<'JOB'
+#!/bin/sh
+if [ $1 = 3 ]; then
+    sync -d /mnt/q
+    zcat /mnt/q/jobs/dump.gz | awk -v tick=\$((\$(date +%s) / 60)) 'END { print NR - 1, tick - \$0 }' >>/var/log/dumps
+fi
+echo \$1 >>/var/log/cron.calls
+JOB
+chmod +x /usr/local/bin/{backup,after}
+touch /var/log/{cron,timer}{,.calls} /var/log/dumps
 cat >/etc/cron.d/backup <<'FILE'
 $(PAGE=script-locks recipe 'Once on any host' 1 /mnt/q |
-        sed '/^0 3/{s//* */; s,$, cron 60 >>/var/log/cron.calls 2>\&1; echo $? >>/var/log/cron.calls,}')
+        sed "/^0 3/{s//* */; s/ root / root sleep $(($1 == 3 ? LATE_S : 0)); /; s,\$, >>/var/log/cron.calls 2>\&1; after \$?,}")
 FILE
 cat >/etc/systemd/system/backup.timer <<'FILE'
 $(PAGE=../reference/once recipe Timers 1 /mnt/q | sed "s,03:00,*:*:0\nAccuracySec=1ms\nRandomizedDelaySec=4,")
@@ -83,7 +98,7 @@ setup() { :; }
 
 teardown()
 {
-    [ -n "${BATS_TEST_COMPLETED:-}" ] || on_host tail /mnt/{1,2,3}/var/log/{cron,timer}{,.calls}
+    [ -n "${BATS_TEST_COMPLETED:-}" ] || on_host tail /mnt/{1,2,3}/var/log/{dumps,{cron,timer}{,.calls}}
 }
 
 have_called()
@@ -104,10 +119,22 @@ runs_once()
         awk -v ticks="$2" 'NR > 1 && $1 != last + 1 { bad = 1 } { last = $1 } END { exit bad || NR < ticks }'
 }
 
-@test "three crons run a short job once in each minute" {
+@test "three crons run a short job once in each minute, and the late one finds that minute's dump whole" {
     runs_once cron "${CRON_TICKS:-2}"
+    prints "$DUMP_LINES 0" on_host sort -u /mnt/3/var/log/dumps
 }
 
 @test "three timers that start seconds apart run it once in each period" {
     runs_once timer 2
+}
+
+has_old_dump() { sleep 2 && on_host grep -v ' 0$' /mnt/3/var/log/dumps; } # poll
+
+@test "a dump that fails halfway keeps the previous file, and fails the check" {
+    at 1 quorumctl once --check 5m /mnt/q/jobs/backup.runs
+    at 1 touch /mnt/q/fail
+    wait_for 240 has_old_dump
+    prints "$DUMP_LINES 1" has_old_dump
+    at 3 grep ' exit-1 ' /mnt/q/jobs/backup.runs
+    run -1 at 3 quorumctl once --check 1m /mnt/q/jobs/backup.runs
 }

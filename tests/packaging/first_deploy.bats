@@ -42,7 +42,7 @@ setup_file()
     guide 1 deploying Stages 1 's/--bake 2m/--bake 1s/'
     guide 1 deploying 'In a pipeline'
     edit
-    guide 1 deploying 'In a pipeline' 2
+    guide 1 deploying 'In a pipeline' 2 's/printenv SECRETS | //; s/--secrets - //'
     guide 1 deploying 'Rolling back' 2 "s/yesterday/$good/"
     guide 1 history 'Enabling version history'
     guide 1 history 'Who changed a file'
