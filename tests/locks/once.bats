@@ -167,9 +167,10 @@ by_cron() { (cd "$T" && setsid -w sh -c "${1/JOB/${ONCE[*]} $B/job -- seq 9}; ex
 @test "the journal gets the result of the run that has the tick" {
     run -3 once "$A/job" -- sh -c 'exit 3'
     : >"$T/journal"
-    JOURNAL_STREAM=$(stat -c %d:%i "$T/journal") once "$A/job" -- true >>"$T/journal" 2>&1
+    stream=$(stat -c %d:%i "$T/journal")
+    JOURNAL_STREAM=$stream once "$A/job" -- true >>"$T/journal" 2>&1
     grep "^<6>.*$(uname -n) has the tick .* (exit-3)$" "$T/journal"
-    JOURNAL_STREAM=$(stat -c %d:%i "$T/journal") prints '' by_cron JOB
+    JOURNAL_STREAM=$stream prints '' by_cron JOB
 }
 
 @test "a week begins on Monday, a month on its first day, and no other period exceeds a day" {
