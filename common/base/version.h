@@ -92,4 +92,7 @@ void version_print(const char *program);
 #define FEATURE_AGENT_STEPS 20u
 #define FEATURE_MORE_RANKS  20u /* a pin can name each healthy host of a large fleet */
 #define FEATURE_BATCHES     21u /* a pin can hold each healthy host at the version that it runs */
-#define FEATURE_LEVEL_MAX   FEATURE_BATCHES
+#define FEATURE_IMPORTS     22u /* an import closes an empty ensemble to ZooKeeper clients */
+/* ZooKeeper clients see a file that is renamed over a file as new data of the same node. */
+#define FEATURE_EDITS     22u
+#define FEATURE_LEVEL_MAX FEATURE_EDITS
