@@ -211,7 +211,7 @@ static const struct row rows[] = {
     {&wire__cancel_op__descriptor, 1, 1, FEATURE_BASE, NEEDED},
     {&wire__feature_level_op__descriptor, 1, 1, FEATURE_BASE, NEEDED},
     {&wire__zxid_op__descriptor, 1, 1, FEATURE_ZOOKEEPER, NEEDED},
-    {&wire__zxid_op__descriptor, 2, 3, FEATURE_IMPORTS, NEEDED},
+    {&wire__zxid_op__descriptor, 2, 4, FEATURE_IMPORTS, NEEDED},
     {&wire__config_op__descriptor, 1, 1, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__config_op__descriptor, 2, 2, FEATURE_RECONFIGS, NEEDED},
     {&wire__config_op__descriptor, 3, 3, FEATURE_ADDRESSES, NEEDED},

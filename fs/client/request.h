@@ -72,10 +72,10 @@
 #define REQUEST_LINK(...) REQUEST_OP(LINK, link, WIRE(LinkOp, link_op, .at = __VA_ARGS__))
 #define REQUEST_MULTI(parts_, count) \
     REQUEST_OP(MULTI, multi, WIRE(MultiOp, multi_op, .parts = (parts_), .n_parts = (count)))
-#define REQUEST_LOCK(...)    REQUEST_OP(LOCK, lock, WIRE(LockOp, lock_op, .ino = __VA_ARGS__))
-#define REQUEST_CANCEL(n)    REQUEST_OP(CANCEL, cancel, WIRE(CancelOp, cancel_op, .sequence = (n)))
-#define REQUEST_ZXID(above_) REQUEST_OP(ZXID, zxid, WIRE(ZxidOp, zxid_op, .above = (above_)))
-#define REQUEST_STAMP(...)   REQUEST_OP(STAMP, stamp, WIRE(StampOp, stamp_op, .at = __VA_ARGS__))
+#define REQUEST_LOCK(...)  REQUEST_OP(LOCK, lock, WIRE(LockOp, lock_op, .ino = __VA_ARGS__))
+#define REQUEST_CANCEL(n)  REQUEST_OP(CANCEL, cancel, WIRE(CancelOp, cancel_op, .sequence = (n)))
+#define REQUEST_ZXID(...)  REQUEST_OP(ZXID, zxid, WIRE(ZxidOp, zxid_op, .above = __VA_ARGS__))
+#define REQUEST_STAMP(...) REQUEST_OP(STAMP, stamp, WIRE(StampOp, stamp_op, .at = __VA_ARGS__))
 #define REQUEST_SESSION_CLOSE(...)           \
     REQUEST_OP(SESSION_CLOSE, session_close, \
                WIRE(SessionCloseOp, session_close_op, .session = __VA_ARGS__))
