@@ -145,12 +145,12 @@ all_works()
     wait_for 20 answers "$1" # The old workers of nginx can answer for a moment.
 }
 
-count_successes() { at 2 sh -c 'sync -d /mnt/q; grep -s " ok  *host[123]$" /mnt/q/jobs/job.runs | wc -l'; }
+count_successes() { at 2 sh -c 'sync -d /mnt/q; grep -s " ok  *host[123]$" /mnt/q/cron/job.runs | wc -l'; }
 has_more_successes() { (($(count_successes) > $1)); }
 
 # cron starts the job again, and it succeeds. A lock from before a reboot can stay for 73 s.
 job_runs()
 {
     wait_for 200 has_more_successes "$(count_successes)"
-    at 3 quorumctl once --check 5m /mnt/q/jobs/job.runs
+    at 3 quorumctl once --check 5m /mnt/q/cron/job.runs
 }

@@ -34,7 +34,7 @@ cat >/usr/local/bin/after <<'JOB'
 #!/bin/sh
 if [ $1 = 3 ]; then
     sync -d /mnt/q
-    zcat /mnt/q/jobs/dump.gz | awk -v tick=\$((\$(date +%s) / 60)) 'END { print NR - 1, tick - \$0 }' >>/var/log/dumps
+    zcat /mnt/q/cron/dump.gz | awk -v tick=\$((\$(date +%s) / 60)) 'END { print NR - 1, tick - \$0 }' >>/var/log/dumps
 fi
 echo \$1 >>/var/log/cron.calls
 JOB
@@ -131,10 +131,10 @@ runs_once()
 has_old_dump() { sleep 2 && on_host grep -v ' 0$' /mnt/3/var/log/dumps; } # poll
 
 @test "a dump that fails halfway keeps the previous file, and fails the check" {
-    at 1 quorumctl once --check 5m /mnt/q/jobs/backup.runs
+    at 1 quorumctl once --check 5m /mnt/q/cron/backup.runs
     at 1 touch /mnt/q/fail
     wait_for 240 has_old_dump
     prints "$DUMP_LINES 1" has_old_dump
-    at 3 grep ' exit-1 ' /mnt/q/jobs/backup.runs
-    run -1 at 3 quorumctl once --check 1m /mnt/q/jobs/backup.runs
+    at 3 grep ' exit-1 ' /mnt/q/cron/backup.runs
+    run -1 at 3 quorumctl once --check 1m /mnt/q/cron/backup.runs
 }

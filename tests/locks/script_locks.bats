@@ -108,7 +108,7 @@ all_fail()
         code=0
         "$@" setsid -w "$T/bin/$name" 2>"$T/said" || code=$?
         ((code != 0 && code != 75))
-        grep -E '/(locks|jobs)' "$T/said"
+        grep -E '/(locks|cron)' "$T/said"
     done
 }
 
@@ -149,7 +149,7 @@ all_fail()
     : >"$A/locks/backup"
     run -1 setsid -w nightly
     [[ $output == *'File exists' ]]
-    rm -r "$A/locks" "$A/jobs"
+    rm -r "$A/locks" "$A/cron"
     all_fail
     [ ! -e "$T/runs" ]
 }
@@ -250,10 +250,10 @@ SCRIPT
 # bats test_tags=large
 @test "the guide's record is one that the command continues, and its check passes after a run" {
     save_recipes
-    recipe 'Once on any host' 2 | sed s/2027/2020/g | tee "$T/shown" >"$A/jobs/backup.runs"
+    recipe 'Once on any host' 2 | sed s/2027/2020/g | tee "$T/shown" >"$A/cron/backup.runs"
     run -1 follow 'Once on any host' 3
     daily
     follow 'Once on any host' 3
     sync "$A"
-    head -n 3 "$A/jobs/backup.runs" | cmp - "$T/shown"
+    head -n 3 "$A/cron/backup.runs" | cmp - "$T/shown"
 }

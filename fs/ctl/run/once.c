@@ -402,7 +402,7 @@ const struct command command_once = {
             "\n"
             "A host that skips the job still runs the rest of its shell's line. So put each\n"
             "'>', '|' and '&&' of the job into -c, as in this line for /etc/cron.d:\n"
-            "0 3 * * * root quorumctl once /mnt/q/jobs/report.runs -c 'report && publish'\n"
+            "0 3 * * * root quorumctl once /mnt/q/cron/report.runs -c 'report && publish'\n"
             "\n"
             "  -c LINE                run this line with $SHELL, in place of a PROGRAM\n"
             "      --per TIME         run once in each TIME since local midnight, which must\n"
