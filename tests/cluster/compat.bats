@@ -177,6 +177,14 @@ serves_all()
     ctl 1 verify
 }
 
+@test "a data folder that release 0.9.0 has written is served with all that was stored in it" {
+    serves_all 21-release
+    gives '.paths[0].pin | .zxid == 1316 and .abandoned and .batch == 1' ctl 1 --json rollout status --long /past/fleet
+    prints '*the check failed on b3 in stage 2/2, batch 4*' ctl 1 --json log --all /past/fleet
+    gives '.last_success | .tick == "2027-01-02T00:00:00" and .try == 2' ctl 1 --json once --check 3650d /scripts/job.runs
+    ctl 1 verify
+}
+
 @test "a check outside of a transaction is answered, as by earlier releases" {
     start_ensemble 1
     timeout 60 "$PYTHON" - "${CLIENT_PORTS[1]}" <<'PYTHON'
