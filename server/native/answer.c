@@ -36,6 +36,7 @@ Wire__Attr *attr_to_wire(const struct node_attr *attr, Wire__Attr *out)
     out->azxid = attr->azxid;
     out->version = attr->version;
     out->cversion = attr->cversion;
+    out->many_creates = attr->creates > INT32_MAX ? attr->creates : 0;
     out->aversion = attr->aversion;
     out->children = attr->children;
     out->subdirs = attr->subdirs;

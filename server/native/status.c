@@ -83,6 +83,8 @@ enum err read_status(struct read *read)
     Wire__Space *space = WIRE(Space, space, .tree_bytes = parts.tree,
                               .history_bytes = parts.history, .log_bytes = parts.log,
                               .garbage_bytes = parts.garbage, .writable_bytes = parts.writable);
+    const char *import = tree_unfinished_import(read->tree);
+    bool shows_import = import != NULL && !read->client->origin.is_bound;
     struct raft_status raft;
     struct wire_health health;
 
@@ -101,6 +103,7 @@ enum err read_status(struct read *read)
         .feature_level_known = replica->options.feature_level,
         .ensemble = wire_bytes(replica->identity.ensemble, ENSEMBLE_ID_BYTES),
         .space = read->client->origin.is_bound ? NULL : space, .health = &health.message,
+        .closed_for_import = import != NULL, .import_target = wire_text(shows_import ? import : ""),
         .refusal = wire_text(health.health.refusal));
     return read_send(read, ERR_OK);
 }

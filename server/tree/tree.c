@@ -95,6 +95,7 @@ static enum err load(void *arg)
     sessions_load(tree);
     locks_load(tree);
     zxid_bases_load(tree);
+    import_target_load(tree);
     removed_drop_all(tree);
     scrub_mark_load(tree);
     return ERR_OK;

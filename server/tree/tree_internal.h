@@ -74,7 +74,8 @@ struct tree {
     struct lock_front locks_waiting;
     struct zxid_base zxid_bases[ZXID_BASES_MAX]; /* copy of the 'M' 'z' row, ascending */
     size_t zxid_base_count;
-    struct scrub_mark scrub_mark; /* copy of the 'M' 'v' row */
+    char import_target[PATH_BYTES_MAX + 1]; /* copy of the 'M' 'i' row; empty if there is none */
+    struct scrub_mark scrub_mark;           /* copy of the 'M' 'v' row */
 
     struct tree_scratch scratch;
     struct tree_output output;

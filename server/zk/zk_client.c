@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/logging.h"
 #include "common/base/plant.h"
 #include "common/base/version.h"
 #include "common/host/refusal.h"
@@ -19,6 +20,9 @@
 /* Set in the ids of read-only sessions. Other session ids are log indexes, which are far smaller. */
 #define READ_ONLY_SESSION (1ull << 62)
 #define WATCHES_PAGE      4000u /* number of watches to drop per iteration, for closed clients */
+#define IMPORT_REMEDY                                                                           \
+    "remedy=\"wait for the import; if it has stopped, repeat it with --merge, or give up with " \
+    "quorumctl import --give-up\""
 
 const struct tree_identity zk_trusted = {.trusted = true};
 
@@ -221,6 +225,27 @@ static void refuse_session(struct replica *replica, struct client *client)
     client_end(replica, client, "no such session");
 }
 
+/* Disconnects without an answer, so that the client keeps trying. A client that heard "no such session" would begin its
+ * recovery now, and some give up if they get no new session soon. */
+static void refuse_during_import(struct replica *replica, struct client *client)
+{
+    refusal_log("zk", "client_refused", "client", client->origin.address,
+                "an import has not finished", IMPORT_REMEDY);
+    zk_client_end(replica, client, "an import has not finished");
+}
+
+/* Disconnects a client that has seen a newer state than this replica has. It then tries another replica. */
+static void refuse_zxid(struct replica *replica, struct client *client, uint64_t zxid_seen)
+{
+    refusal_log("zk", "client_refused", "client", client->origin.address,
+                "the client has seen a higher zxid than this replica has",
+                "seen=0x%" PRIx64 " zxid=0x%" PRIx64
+                " remedy=\"if all replicas refuse it, it comes from another ensemble: import "
+                "that tree if you have not yet, or else restart the client\"",
+                zxid_seen, zk_applied(replica));
+    zk_client_end(replica, client, "the client has seen a higher zxid");
+}
+
 /* Opens a read-only session. Such a session exists only on this connection. A client that already has a session keeps
  * its session id. Without a majority we cannot tell whether that session is still alive. The client finds out when it
  * reconnects. */
@@ -275,8 +300,15 @@ static enum err take_connect(struct replica *replica, struct client *client, con
         tree_feature_level(replica->tree) < FEATURE_ZOOKEEPER) {
         return ERR_NOT_READY;
     }
+    if (tree_unfinished_import(replica->tree) != NULL &&
+        !(password.len == PASSWORD_BYTES &&
+          tree_session_has_password(replica->tree, session, password.data))) {
+        refuse_during_import(replica, client);
+        return ERR_OK;
+    }
     if (zxid_seen > (int64_t)zk_applied(replica)) {
-        return ERR_NOT_READY; /* The client has seen a newer state than this replica has. */
+        refuse_zxid(replica, client, (uint64_t)zxid_seen);
+        return ERR_OK;
     }
     client->phase = CLIENT_GREETED;
     const struct session_limits limits = {.min_ms = replica->zk->options.timeout_ms_min,
@@ -310,7 +342,12 @@ static void opened(struct replica *replica, struct client *client, const struct 
         client_end(replica, client, "too many sessions");
         return;
     }
-    if (result->err != ERR_OK || client->session == 0) {
+    bool has_failed = result->err != ERR_OK || client->session == 0;
+    if (has_failed && tree_unfinished_import(replica->tree) != NULL) {
+        refuse_during_import(replica, client);
+        return;
+    }
+    if (has_failed) {
         refuse_session(replica, client);
         return;
     }
@@ -521,8 +558,27 @@ static void track_leader(struct replica *replica)
     close_unserved(replica, "no leader");
 }
 
+/* Logs when an import closes or opens the ensemble, and when a replica starts in a closed one. */
+static void track_import(struct replica *replica)
+{
+    bool is_closed = tree_unfinished_import(replica->tree) != NULL;
+
+    if (is_closed == replica->zk->is_logged_closed) {
+        return;
+    }
+    replica->zk->is_logged_closed = is_closed;
+    if (is_closed) {
+        log_warn("zk", "closed_for_import",
+                 "reason=\"ZooKeeper clients get no new session until the import has "
+                 "finished\" " IMPORT_REMEDY);
+    } else {
+        log_info("zk", "opened_after_import", "zxid=0x%" PRIx64, zk_applied(replica));
+    }
+}
+
 bool zk_iteration(struct replica *replica)
 {
+    track_import(replica);
     track_leader(replica);
     zk_stalled_iteration(replica);
     zk_reconfigs_iteration(replica);

@@ -149,6 +149,7 @@ struct zk {
     struct buffer answer;    /* answer to the current read */
     uint64_t leader_lost_ms; /* since when there is no leader; 0 if there is one */
     uint64_t close_due_ms;   /* without a leader: when to look for clients that must leave */
+    bool is_logged_closed;   /* the log last said that an import has closed the ensemble */
     bool serves_read_only;   /* the leader is missing, and read-only sessions are accepted */
     uint64_t leads_since_ms; /* when this replica became leader, or 0 if it is not the leader */
     struct buffer out;       /* the packet being built */

@@ -46,6 +46,9 @@ static struct replica_host host_of(const struct replica *replica)
  * Monitoring tools rely on that. */
 static bool is_serving(const struct replica *replica)
 {
+    if (tree_unfinished_import(replica->tree) != NULL) {
+        return false;
+    }
     return replica_shown_leader(replica) != 0 || replica->zk->serves_read_only;
 }
 

@@ -79,6 +79,7 @@ note_history()
     note restore:snapshot "$T/snapshot" /config/app /restored
     note export --files "$T/exported" /config/app
     note import --dry-run --files "$T/exported" / /imported
+    note import:give-up --give-up
 }
 
 # The host of the second batch refuses, which stops the deploy.

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2034 # troubles.bash reads KIND
 # SPDX-License-Identifier: Apache-2.0
 #
-# The story that each application of tests/applications.sh goes through: `load ../lib/applications`. An application has
+# The story that Spark and Flink go through in tests/applications.sh: `load ../lib/applications`. An application has
 # two masters, named master1 and master2, and a job. Nothing restarts a program that exits. Its file defines:
 #
 #   active_master       prints the number of the one that leads
@@ -80,7 +80,7 @@ job_works()
     done
 }
 
-# Follows docs/using/migration.md, "Moving a live ensemble".
+# Follows docs/using/migration.md, "Moving to new addresses".
 move_to_quorumfs()
 {
     local i follower import=("$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" import --auth digest:super:secret)

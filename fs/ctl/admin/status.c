@@ -89,6 +89,16 @@ static void print_space(const Wire__Space *space)
     }
 }
 
+static void print_import(const Wire__Status *status)
+{
+    if (status->closed_for_import) {
+        ctl_row("import", "not finished%s%s: closed to new sessions of ZooKeeper clients",
+                status->import_target.len != 0 ? " for " : "", ESCAPED(status->import_target));
+        ctl_row("",
+                "if it has stopped, repeat it with --merge, or run: quorumctl import --give-up");
+    }
+}
+
 static void print_text(const Wire__Status *status)
 {
     print_summary(status->health);
@@ -102,6 +112,7 @@ static void print_text(const Wire__Status *status)
     if (status->refusal.len != 0) {
         ctl_row("changes", "none: %s", ESCAPED(status->refusal));
     }
+    print_import(status);
     ctl_row_number("term", status->term);
     ctl_row_number("commit index", status->commit_index);
     ctl_row_number("applied index", status->applied_index);
@@ -182,7 +193,9 @@ static json_t *status_json(const Wire__Status *status)
         FIELD("uptime_ms", status->uptime_ms), FIELD("feature_level", status->feature_level),
         FIELD("feature_level_known", status->feature_level_known),
         FIELD_OR_NULL(status->space != NULL, "space", space_json(status->space)),
-        FIELD("refusal", status->refusal), field_string("ensemble", ensemble_text(status).text));
+        FLAG("closed_for_import", status->closed_for_import),
+        FIELD("import_target", status->import_target), FIELD("refusal", status->refusal),
+        field_string("ensemble", ensemble_text(status).text));
 }
 
 /* ---- the command ---- */

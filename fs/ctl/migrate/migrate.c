@@ -27,8 +27,7 @@
 #define TASKS_MAX          768u
 #define BUFFERED_BYTES_MAX (32u * MIB)
 
-#define SYSTEM_NAME "zookeeper" /* every ensemble has its own node with this name in its root */
-#define SYSTEM_PATH "/" SYSTEM_NAME
+#define SYSTEM_PATH "/" MIGRATE_SYSTEM_NAME
 #define QUOTA_PATH  SYSTEM_PATH "/quota"
 /* name of the node that holds a quota's usage; each ensemble counts its own usage */
 #define USAGE_NAME  "/zookeeper_stats"
@@ -144,21 +143,6 @@ static struct migrate_task *task_new(struct migration *migration, struct migrate
     return task;
 }
 
-static void node_done(struct migrate_node *node)
-{
-    buffer_done(&node->names);
-    buffer_done(&node->data);
-    buffer_done(&node->acl);
-}
-
-static void task_done(struct migrate_task *task)
-{
-    buffer_done(&task->from);
-    buffer_done(&task->to);
-    node_done(&task->node);
-    node_done(&task->there);
-}
-
 static void dir_free(struct migration *migration, struct migrate_dir *dir)
 {
     SLIST_REMOVE(&migration->dirs, dir, migrate_dir, link);
@@ -200,7 +184,7 @@ static void task_end(struct migrate_task *task)
 
     migration->buffered_bytes -= task->node.data.len;
     migration->in_flight--;
-    task_done(task);
+    migrate_task_done(task);
     free(task);
     if (dir != NULL) {
         dir->pending--;
@@ -451,11 +435,9 @@ static void after_make(struct migrate_task *task)
     }
 }
 
-static void fail_source(struct migrate_task *task)
+static const char *source_hint(enum err err)
 {
-    task_fail(task, task->err == ERR_ACCESS
-                        ? "no permission to read the node or its whole ACL: use --auth"
-                        : NULL);
+    return err == ERR_ACCESS ? "no permission to read the node or its whole ACL: use --auth" : NULL;
 }
 
 static void after_read(struct migrate_task *task)
@@ -465,6 +447,10 @@ static void after_read(struct migrate_task *task)
 
     if (is_open_quota(task)) {
         buffer_clear(&task->node.data);
+    }
+    if (!migration->imports && task->node.creates > INT32_MAX) {
+        task->node.creates = INT32_MAX; /* where ZooKeeper's own counter stops */
+        migrate_note_loss(migration, LOST_NUMBERS, text(&task->from));
     }
     /* buffered_bytes includes the expected size of the data. Replace that with the size that was actually read. */
     migration->buffered_bytes += task->node.data.len;
@@ -476,7 +462,7 @@ static void after_read(struct migrate_task *task)
     if (migration->failed || (task->err == ERR_NO_NODE && task->dir != NULL)) {
         task_end(task);
     } else if (task->err != ERR_OK) {
-        fail_source(task);
+        task_fail(task, source_hint(task->err));
     } else if (target->fits != NULL && !target->fits(text(&task->to), &task->node)) {
         refuse(task, ERR_FILE_TOO_BIG);
     } else if (migration->dry) {
@@ -527,7 +513,7 @@ static void after_look(struct migrate_task *task)
         /* Either the node was removed after its parent was read, or the source has no quotas. */
         task_end(task);
     } else if (task->err != ERR_OK) {
-        fail_source(task);
+        task_fail(task, source_hint(task->err));
     } else if (migration->pass == PASS_LIMITS && !is_quota_named(&task->to, LIMITS_NAME)) {
         skip_node(task);
     } else if (task->node.ephemeral || task->node.special) {
@@ -645,9 +631,14 @@ static void begin_more(struct migration *migration)
     }
 }
 
+static bool skips_top(const struct migration *migration, const char *from, const char *to)
+{
+    return migration->imports && strcmp(from, to) == 0 && is_per_ensemble(migration, from, to);
+}
+
 static void begin_top(struct migration *migration, const char *from, const char *to)
 {
-    if (migration->imports && strcmp(from, to) == 0 && is_per_ensemble(migration, from, to)) {
+    if (skips_top(migration, from, to)) {
         migrate_note_loss(migration, LOST_SYSTEM, from);
         return;
     }
@@ -698,17 +689,21 @@ static void run_pass(struct migration *migration, enum migrate_pass pass, const 
 
 /* ---- before the first node ---- */
 
-/* Runs one operation at the target and waits for the result. The path is the first `len` bytes of migration->to. Call
- * this only while no operation is pending. */
-static enum err ask_target_now(struct migrate_task *task, enum migrate_op op, size_t len)
+/* Runs one operation and waits for the result. The path is the first `len` bytes of the side's top path. Call this only
+ * while no operation is pending. */
+static enum err ask_now(struct migrate_task *task, struct migrate_side *side, enum migrate_op op,
+                        size_t len)
 {
     struct migration *migration = task->migration;
+    bool is_target = side == migration->target;
+    struct buffer *path = is_target ? &task->to : &task->from;
 
-    buffer_clear(&task->to);
-    if (buffer_printf(&task->to, "%.*s", (int)len, migration->to) != ERR_OK) {
+    buffer_clear(path);
+    if (buffer_printf(path, "%.*s", (int)len, is_target ? migration->to : migration->from) !=
+        ERR_OK) {
         return ERR_MEMORY;
     }
-    ask(task, migration->target, op, NULL);
+    ask(task, side, op, NULL);
     while (STAILQ_EMPTY(&migration->ready)) {
         (void)uv_run(&migration->ctl->loop, UV_RUN_ONCE);
     }
@@ -716,47 +711,70 @@ static enum err ask_target_now(struct migrate_task *task, enum migrate_op op, si
     return task->err;
 }
 
-/* True if the node has neither data nor children. The root's child /zookeeper is ignored. */
-static bool is_empty(const struct migrate_node *node, bool is_root)
+static void check_target(struct migrate_task *task)
 {
-    for (size_t at = 0, len = 0; at < node->names.len;) {
-        const char *name = migrate_next_name(&node->names, &at, &len);
-        if (!is_root || len != strlen(SYSTEM_NAME) || memcmp(name, SYSTEM_NAME, len) != 0) {
-            return false;
-        }
-    }
-    return node->data_bytes == 0;
-}
-
-/* Creates the target's ancestors. Without --merge, first checks that the target is missing or empty. */
-static void prepare_target(struct migration *migration)
-{
-    struct migrate_task task = {.migration = migration, .node.creates = 1};
+    struct migration *migration = task->migration;
     const char *to = migration->to;
     const char *side = migration->target->name;
-    enum err err = ask_target_now(&task, OP_LOOK, strlen(to));
+    enum err err = ask_now(task, migration->target, OP_LOOK, strlen(to));
 
     if (err != ERR_OK && err != ERR_NO_NODE) {
         migrate_fail(migration, to, side, err, NULL);
-    } else if (err == ERR_OK && !migration->merge && !is_empty(&task.there, to[1] == '\0')) {
+    } else if (err == ERR_OK && !migration->merge &&
+               !migrate_is_empty(&task->there, to[1] == '\0')) {
         migrate_fail(migration, to, side, ERR_NOT_EMPTY,
                      "the target is not empty: use --merge to copy into it anyway");
-    } else if (acl_append(&task.node.acl, &acl_open) != ERR_OK) {
+    }
+}
+
+static void check_source(struct migrate_task *task)
+{
+    struct migration *migration = task->migration;
+    size_t len = strlen(migration->from);
+    enum err err = ask_now(task, migration->source, OP_LOOK, len);
+
+    if (err == ERR_OK && !task->node.ephemeral && !task->node.special) {
+        err = ask_now(task, migration->source, OP_READ, len);
+    }
+    if (err != ERR_OK) {
+        migrate_fail(migration, migration->from, migration->source->name, err, source_hint(err));
+    }
+}
+
+bool migrate_check(struct migration *migration)
+{
+    struct migrate_task task = {.migration = migration};
+
+    check_target(&task);
+    if (!migrate_is_stopped(migration) && !skips_top(migration, migration->from, migration->to)) {
+        check_source(&task);
+    }
+    migrate_task_done(&task);
+    return !migrate_is_stopped(migration);
+}
+
+static void make_ancestors(struct migration *migration)
+{
+    struct migrate_task task = {.migration = migration, .node.creates = 1};
+    const char *to = migration->to;
+
+    if (acl_append(&task.node.acl, &acl_open) != ERR_OK) {
         migrate_no_memory(migration);
     }
     for (const char *slash = strchr(to + 1, '/');
          slash != NULL && !migration->failed && !migration->dry; slash = strchr(slash + 1, '/')) {
-        err = ask_target_now(&task, OP_MAKE, (size_t)(slash - to));
+        enum err err = ask_now(&task, migration->target, OP_MAKE, (size_t)(slash - to));
         if (err != ERR_OK && err != ERR_EXISTS) {
-            migrate_fail(migration, text(&task.to), side, err, NULL);
+            migrate_fail(migration, text(&task.to), migration->target->name, err, NULL);
         }
     }
-    task_done(&task);
+    migrate_task_done(&task);
 }
 
 enum ctl_exit migrate_run(struct migration *migration)
 {
-    prepare_target(migration);
+    migration->has_begun = true;
+    make_ancestors(migration);
     if (has_passes(migration)) {
         run_pass(migration, PASS_QUOTAS, SYSTEM_PATH, SYSTEM_PATH);
     }

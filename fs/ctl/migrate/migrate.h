@@ -10,6 +10,7 @@
  *     migrate_files.c           the files of a ZooKeeper server as a side
  *     migrate_place.c           parses zk://HOST:PORT/PATH and asks those servers for their newest zxid
  *     migrate_follow.c          runs the import, and repeats it while the source still has clients
+ *     migrate_admit.c           raises the zxid, and keeps ZooKeeper clients out of a half-copied tree
  *     migrate_seen.c            the set of nodes that earlier imports have copied
  *     migrate_summary.c         prints progress, errors, counts and what could not be copied
  *
@@ -22,6 +23,9 @@
 #include "fs/ctl/core/ctl.h"
 #include "fs/ctl/migrate/migrate_place.h"
 #include "fs/ctl/migrate/migrate_seen.h"
+
+#define MIGRATE_SYSTEM_NAME \
+    "zookeeper" /* every ensemble has its own node with this name in its root */
 
 struct migrate_dir;
 struct migrate_task;
@@ -177,13 +181,16 @@ struct migration {
     struct migrate_place place; /* the location in ZooKeeper */
     /* the source's newest zxid is known from --zxid or from the files, so no server is asked */
     bool has_zxid;
-    uint64_t zxid;
+    uint64_t zxid;    /* the source's newest zxid */
     const char *from; /* source path; `to` is the target path */
     const char *to;
     bool merge;
     bool dry;
     bool imports;
     bool follows;
+    bool has_begun;     /* the checks have passed, so the target may have changed */
+    bool is_taken_over; /* a replica has taken an address of the source */
+    bool is_closed;     /* the ensemble was last seen closed to ZooKeeper clients */
     enum migrate_pass pass;
     /* Used with --follow. True if quota limits must not be set yet, because another import will run. */
     bool without_limits;
@@ -206,7 +213,11 @@ struct migration {
 
 /* ---- migrate.c ---- */
 
-/* Copies the tree. Returns CTL_FAILED after an error or a signal, or if the target could not store some node. This
+/* Checks that the source's top node can be read, and that the target is missing or empty unless `merge` is set. Changes
+ * nothing. On failure, prints an error and returns false. */
+bool migrate_check(struct migration *migration);
+
+/* Copies the tree, after migrate_check. Returns CTL_FAILED after an error or a signal, or if the target could not store some node. This
  * function prints errors, but prints nothing for a signal. migration->counts is accurate even after a failure. */
 enum ctl_exit migrate_run(struct migration *migration);
 
@@ -230,6 +241,28 @@ const char *migrate_next_name(const struct buffer *names, size_t *at, size_t *ou
 struct migrate_stamp migrate_stamp(int32_t version, int32_t aversion, int64_t ctime_ms,
                                    int64_t mtime_ms);
 
+/* True if the node has neither data nor children. The root's child /zookeeper is ignored. */
+bool migrate_is_empty(const struct migrate_node *node, bool is_root);
+
+/* Frees what the task owns. */
+void migrate_task_done(struct migrate_task *task);
+
+/* ---- migrate_admit.c ---- */
+
+/* These functions fail the migration after an error, and do nothing in a dry run. */
+
+/* Raises the ensemble's zxid above migration->zxid, and closes the ensemble if its tree is empty. If the ensemble
+ * stays open, warns that clients can see a part of the copy. */
+void migrate_admit_begin(struct migration *migration);
+/* Raises the zxid after a pass, and opens the ensemble if this import covers the one that has closed it. */
+void migrate_admit_end(struct migration *migration);
+/* If the import leaves the ensemble closed, says so and how to open it. */
+void migrate_admit_report(const struct migration *migration);
+/* Sets migration->is_closed. */
+void migrate_admit_look(struct migration *migration);
+/* Runs `import --give-up`. */
+enum ctl_exit migrate_give_up(struct ctl *ctl);
+
 /* ---- migrate_follow.c ---- */
 
 /* Runs migrate_run and raises the ensemble's zxid above the source's zxid. If `follows` is set, keeps copying new
@@ -252,7 +285,7 @@ struct migrate_side *migrate_zookeeper_new(struct migration *migration, const ch
 /* An upper bound for the size of the ZooKeeper request that creates the node. */
 uint64_t migrate_packet_bytes(const char *path, const struct migrate_node *node);
 
-/* Loads a ZooKeeper server's files from these directories (see files_read), and sets migration->zxid to the newest zxid in
+/* Loads a ZooKeeper server's files from these directories (see files_read), and raises migration->zxid to the newest zxid in
  * them. */
 struct migrate_side *migrate_files_new(struct migration *migration, const char *dir,
                                        const char *log_dir);
@@ -264,6 +297,19 @@ struct migrate_side *migrate_snapshot_new(struct migration *migration, const cha
  * NULL. */
 extern const struct migrate_side migrate_ensemble;
 
+/* The question whether the ensemble has a session with this id and timeout. */
+struct migrate_search {
+    struct ctl *ctl;
+    uint64_t session;
+    uint32_t timeout_ms;
+    void (*done)(void *arg, enum err err, bool is_found);
+    void *arg;
+    struct call *call; /* the pending request, or NULL */
+};
+
+/* Calls search->done exactly once, possibly before it returns. The search must live until then. */
+void migrate_search_session(struct migrate_search *search);
+
 /* ---- migrate_summary.c ---- */
 
 /* Fails the whole migration, so that no new work starts. Only the first failure is printed on stderr. `path`, `side`
@@ -271,6 +317,8 @@ extern const struct migrate_side migrate_ensemble;
 void migrate_fail(struct migration *migration, const char *path, const char *side, enum err err,
                   const char *hint);
 void migrate_no_memory(struct migration *migration);
+/* Fails an import because a replica answers at an address of its source. */
+void migrate_taken_over(struct migration *migration);
 
 /* Prints progress on stderr, at most once a second. */
 void migrate_progress(struct migration *migration);

@@ -12,10 +12,11 @@
 #include "fs/ctl/migrate/migrate.h"
 
 /* Ids of the options that have no short form. */
-#define OPTION_ZXID   1
-#define OPTION_FILES  2
-#define OPTION_LOGS   3
-#define OPTION_FOLLOW 4
+#define OPTION_ZXID    1
+#define OPTION_FILES   2
+#define OPTION_LOGS    3
+#define OPTION_FOLLOW  4
+#define OPTION_GIVE_UP 5
 
 /* With --follow, the import tolerates an unreachable source for this long. A server with a large tree can restart in
  * that time. */
@@ -127,7 +128,11 @@ static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const
         migration.target = imports ? &ensemble : zookeeper;
         migration.from = (const char *)(imports ? migration.place.path.data : path.data);
         migration.to = (const char *)(imports ? path.data : migration.place.path.data);
-        code = imports ? migrate_import(&migration) : migrate_run(&migration);
+        if (imports) {
+            code = migrate_import(&migration);
+        } else {
+            code = migrate_check(&migration) ? migrate_run(&migration) : CTL_FAILED;
+        }
         if (zookeeper->save != NULL && !migrate_is_stopped(&migration) &&
             !zookeeper->save(zookeeper)) {
             code = CTL_FAILED;
@@ -148,6 +153,16 @@ static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const
 
 static enum ctl_exit run_import(struct ctl *ctl)
 {
+    if (ctl->given[OPTION_GIVE_UP]) {
+        bool is_alone = ctl->argc == 0;
+        for (const struct ctl_option *option = ctl->command->options; option->letter != 0;
+             option++) {
+            is_alone = is_alone && (option->letter == OPTION_GIVE_UP ||
+                                    !ctl->given[(unsigned char)option->letter]);
+        }
+        return is_alone ? migrate_give_up(ctl)
+                        : ctl_usage(ctl, "--give-up takes no source and no other option");
+    }
     return run(ctl, /* imports */ true, ctl->argc > 0 ? ctl->argv[0] : NULL,
                ctl->argc > 1 ? ctl->argv[1] : NULL);
 }
@@ -182,11 +197,15 @@ const struct command command_import = {
             "quotas are copied. The nodes in /keeper that describe ClickHouse Keeper are\n"
             "skipped too. Containers and times to live are recognized only with the\n"
             "option --files. After the import, ZooKeeper clients see zxids above those of the\n"
-            "source. Needs root on the host of a replica.\n"
+            "source. An import into an empty ensemble closes it to new ZooKeeper sessions\n"
+            "until the tree is copied. Needs root on the host of a replica.\n"
             "\n" COMMON_OPTIONS
             "      --follow           continue to copy changes and removals until the last\n"
             "                         client has left the source\n"
-            "      --zxid ZXID        the source's newest zxid, if it does not report one\n"
+            "      --give-up          only open an ensemble that an unfinished import has\n"
+            "                         closed; clients then see what was copied so far\n"
+            "      --zxid ZXID        the source's newest zxid, if it does not report one or\n"
+            "                         its files have a lower one\n"
             "      --files DIR        read the files in DIR, the dataDir of a ZooKeeper\n"
             "                         server or a backup of it. The server may be running,\n"
             "                         and no --auth is needed. The arguments are then\n"
@@ -196,6 +215,7 @@ const struct command command_import = {
                 {'m', "merge", false},
                 {'n', "dry-run", false},
                 {OPTION_FOLLOW, "follow", false},
+                {OPTION_GIVE_UP, "give-up", false},
                 {OPTION_ZXID, "zxid", true},
                 {OPTION_FILES, "files", true},
                 {OPTION_LOGS, "logs", true}},

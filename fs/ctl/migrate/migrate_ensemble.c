@@ -72,7 +72,9 @@ static void on_looked(void *arg, enum err err, const Wire__Answer *answer)
     const Wire__Attr *attr = answer->attr;
     struct migrate_node *out = task->subject;
     out->data_bytes = attr->data_bytes;
-    out->creates = ((uint64_t)attr->cversion + attr->children) / 2;
+    /* The sum wraps, because cversion is negative if a built-in child was never counted as created. */
+    out->creates = attr->many_creates != 0 ? attr->many_creates
+                                           : (uint32_t)(attr->cversion + attr->children) / 2;
     out->ttl_ms = attr->ttl_ms;
     out->container = attr->container;
     out->has_attributes = attr->has_xattrs;
@@ -286,3 +288,47 @@ const struct migrate_side migrate_ensemble = {
     .fits = fits,
     .start = start,
 };
+
+/* ---- a session of ZooKeeper's library ---- */
+
+static void ask_for_session(struct migrate_search *search, Wire__Request *request,
+                            client_answer_fn *done)
+{
+    struct call_options options = {
+        .timeout_ms = search->ctl->timeout_ms, .done = done, .arg = search};
+    enum err err = ERR_OK;
+
+    search->call = client_call(search->ctl->client, request, &options, &err);
+    if (search->call == NULL) {
+        search->done(search->arg, err, /* is_found */ false);
+    }
+}
+
+static void on_sessions(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct migrate_search *search = arg;
+    const Wire__Session *first =
+        err == ERR_OK && answer->n_sessions > 0 ? answer->sessions[0] : NULL;
+
+    search->call = NULL;
+    search->done(search->arg, err,
+                 first != NULL && first->id == search->session &&
+                     first->timeout_ms == search->timeout_ms);
+}
+
+static void on_synced(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct migrate_search *search = arg;
+
+    if (err == ERR_OK) {
+        ask_for_session(search, REQUEST_SESSIONS(search->session - 1), on_sessions);
+    } else {
+        on_sessions(search, err, answer);
+    }
+}
+
+void migrate_search_session(struct migrate_search *search)
+{
+    /* Another replica may have opened the session, and ours may lag. */
+    ask_for_session(search, REQUEST_SYNC(), on_synced);
+}

@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/node/acl.h"
@@ -153,7 +154,7 @@ struct migrate_side *migrate_files_new(struct migration *migration, const char *
         return NULL;
     }
     migration->has_zxid = true;
-    migration->zxid = files->image.zxid;
+    migration->zxid = MAX(migration->zxid, MAX(files->image.zxid, files->image.epoch_zxid));
     return &files->side;
 }
 
@@ -187,7 +188,7 @@ static enum err write_node(struct files *files, const char *path, const struct m
         .ctime_ms = node->stamp.birth_ns / NS_PER_MS,
         .mtime_ms = node->stamp.mtime_ns / NS_PER_MS,
         .version = (int32_t)node->stamp.version,
-        .cversion = (int32_t)(node->creates < INT32_MAX ? node->creates : INT32_MAX),
+        .cversion = (int32_t)node->creates,
         .aversion = (int32_t)node->stamp.aversion,
         .owner = node->container ? IMAGE_CONTAINER : ttl_owner,
     };

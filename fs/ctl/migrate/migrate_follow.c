@@ -153,6 +153,9 @@ static enum err ask_servers(struct migration *migration)
         wait_a_little(migration->ctl);
         err = migrate_place_ask(&migration->place, timeout_ms);
     }
+    if (migration->place.had_zookeeper && migration->place.had_quorumfs) {
+        migrate_taken_over(migration);
+    }
     return err;
 }
 
@@ -185,37 +188,34 @@ static uint64_t count_clients(struct migration *migration, uint64_t own)
 
 /* ---- imports ---- */
 
-/* Raises the ensemble's zxid above the source's zxid, so that the source's clients can move to the ensemble. A replica
- * refuses a client that has seen a zxid above the replica's own. ZooKeeper servers do the same. */
-static void raise_zxid(struct migration *migration)
+/* Updates migration->zxid, unless it is fixed. Returns false if the import must stop. */
+static bool ask_zxid(struct migration *migration)
 {
-    enum err err = migration->has_zxid ? ERR_OK : ask_servers(migration);
-
+    if (migration->has_zxid || migrate_is_stopped(migration)) {
+        return !migrate_is_stopped(migration);
+    }
+    enum err err = ask_servers(migration);
     if (err != ERR_OK) {
         migrate_fail(migration, NULL, "ZooKeeper", err,
                      err == ERR_CLOSED ? "no server answers"
                                        : "the server does not answer srvr: add srvr to "
                                          "4lw.commands.whitelist, or use --zxid");
-        return;
     }
-    uint64_t zxid = migration->has_zxid ? migration->zxid : migration->place.zxid;
-    err = migration->dry ? ERR_OK : ctl_ask(migration->ctl, REQUEST_ZXID(zxid), NULL);
-    if (err != ERR_OK) {
-        migrate_fail(migration, NULL, "the ensemble", err,
-                     err == ERR_PERM ? "only root on the unix socket of a replica may import"
-                                     : NULL);
-    }
+    migration->zxid = migration->place.zxid;
+    return !migrate_is_stopped(migration);
 }
 
 static enum ctl_exit import_once(struct migration *migration)
 {
-    raise_zxid(migration);
-    enum ctl_exit code = migration->failed ? CTL_FAILED : migrate_run(migration);
-    if (code == CTL_OK && !migration->has_zxid) {
-        /* Raise the zxid again, because the source's zxid might have grown during the copy. */
-        raise_zxid(migration);
+    if (!migration->has_begun && ask_zxid(migration) && migrate_check(migration)) {
+        migrate_admit_begin(migration);
     }
-    return migration->failed ? CTL_FAILED : code;
+    enum ctl_exit code = migrate_is_stopped(migration) ? CTL_FAILED : migrate_run(migration);
+    /* The source's zxid might have grown during the copy. */
+    if (ask_zxid(migration)) {
+        migrate_admit_end(migration);
+    }
+    return migrate_is_stopped(migration) ? CTL_FAILED : code;
 }
 
 enum ctl_exit migrate_import(struct migration *migration)
@@ -224,6 +224,7 @@ enum ctl_exit migrate_import(struct migration *migration)
     enum ctl_exit code = CTL_FAILED;
     uint64_t clients = 1;
 
+    migrate_admit_look(migration);
     if (!migration->follows) {
         return import_once(migration);
     }

@@ -2,6 +2,8 @@
  *
  * The parts of struct migrate_node that all sources fill in the same way: the names of the children, and the stamp.
  */
+#include <string.h>
+
 #include "fs/ctl/migrate/migrate.h"
 
 #define NS_PER_MS 1000000
@@ -38,4 +40,31 @@ struct migrate_stamp migrate_stamp(int32_t version, int32_t aversion, int64_t ct
                                   .aversion = aversion > 0 ? (uint32_t)aversion : 0,
                                   .birth_ns = ns_of_ms(ctime_ms),
                                   .mtime_ns = ns_of_ms(mtime_ms)};
+}
+
+bool migrate_is_empty(const struct migrate_node *node, bool is_root)
+{
+    for (size_t at = 0, len = 0; at < node->names.len;) {
+        const char *name = migrate_next_name(&node->names, &at, &len);
+        if (!is_root || len != strlen(MIGRATE_SYSTEM_NAME) ||
+            memcmp(name, MIGRATE_SYSTEM_NAME, len) != 0) {
+            return false;
+        }
+    }
+    return node->data_bytes == 0;
+}
+
+static void node_done(struct migrate_node *node)
+{
+    buffer_done(&node->names);
+    buffer_done(&node->data);
+    buffer_done(&node->acl);
+}
+
+void migrate_task_done(struct migrate_task *task)
+{
+    buffer_done(&task->from);
+    buffer_done(&task->to);
+    node_done(&task->node);
+    node_done(&task->there);
 }

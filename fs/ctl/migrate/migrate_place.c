@@ -178,6 +178,9 @@ enum err migrate_place_ask(struct migrate_place *place, uint32_t timeout_ms)
             uint64_t connections = find_number(answer, "Connections: ");
             place->clients += connections > 0 ? connections - 1 : 0;
             place->zxid = MAX(place->zxid, zxid);
+            bool is_quorumfs = strstr(answer, "-quorumfs-") != NULL; /* in the version */
+            place->had_quorumfs = place->had_quorumfs || is_quorumfs;
+            place->had_zookeeper = place->had_zookeeper || !is_quorumfs;
             err = ERR_OK;
         } else if (is_there && err != ERR_OK) {
             err = ERR_UNSUPPORTED; /* A server that forbids the "srvr" command sends no zxid. */

@@ -16,7 +16,9 @@ struct migrate_place {
     uint64_t clients; /* number of clients, summed over all servers */
     /* for each server, 1 + its packet counter at the last query; 0 if it did not answer */
     uint64_t received[MIGRATE_HOSTS_MAX];
-    bool was_asked; /* the servers have been queried before */
+    bool had_zookeeper; /* a server that is not quorumfs has answered at some time */
+    bool had_quorumfs;  /* so has a replica of quorumfs */
+    bool was_asked;     /* the servers have been queried before */
     /* restarted_ms is the last time at which a server appeared, disappeared or restarted, or 0 if that never happened.
      * After the user has been notified, reported_ms is set to restarted_ms. So each restart is reported only once. */
     uint64_t restarted_ms;

@@ -63,8 +63,12 @@ void migrate_progress(struct migration *migration)
 /* Advice for the user after an incomplete run. */
 static const char *advice(const struct migration *migration)
 {
-    if (migration->dry) {
+    if (migration->dry || (migration->imports && !migration->has_begun)) {
         return "nothing was changed";
+    }
+    if (migration->is_taken_over) {
+        return "the source's last changes may be missing. import --merge --files copies them, but "
+               "overwrites what clients have written here since";
     }
     return migration->target->is_new ? "no snapshot was written"
                                      : "to continue, run the command again with --merge";
@@ -90,6 +94,14 @@ void migrate_fail(struct migration *migration, const char *path, const char *sid
 void migrate_no_memory(struct migration *migration)
 {
     migrate_fail(migration, NULL, NULL, ERR_MEMORY, NULL);
+}
+
+void migrate_taken_over(struct migration *migration)
+{
+    migration->is_taken_over = true;
+    migrate_fail(migration, NULL, "ZooKeeper", ERR_INVALID,
+                 "a replica answers at its address, and a copy of the ensemble onto itself would "
+                 "undo writes");
 }
 
 /* ---- losses ---- */
@@ -201,6 +213,7 @@ static void print_json(const struct migration *migration)
     ctl_json_print(OBJECT_ADD(
         message_move_failure(object), FIELD("examples", examples),
         FIELD_IF(maxbuffer(migration) != 0, "jute_maxbuffer", maxbuffer(migration)),
+        FIELD_IF(migration->is_closed, "closed_for_import", json_true()),
         FLAG("dry_run", migration->dry), FLAG("complete", !migrate_is_stopped(migration))));
 }
 
@@ -214,6 +227,7 @@ void migrate_summary(const struct migration *migration)
         (void)message_fail(NULL, ERR_CANCELED, "%s; %s",
                            migration->failed ? "not complete" : "interrupted", advice(migration));
     }
+    migrate_admit_report(migration);
     if (migration->ctl->json) {
         print_json(migration);
         return;

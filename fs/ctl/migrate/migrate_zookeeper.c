@@ -10,12 +10,15 @@
  *   1. A request enters the list `sent` when the library gets it, and stays there until the loop has taken the answer.
  *      All other requests wait in the list `lost` to be sent.
  *   2. An operation ends when its last request has ended.
+ *   3. An import sends no request in a session before it has looked for that session in its target. The target can
+ *      take over the source's address, and a copy onto itself would undo the writes of its clients.
  */
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 /* ZooKeeper's headers also define a struct buffer. */
 #define buffer zookeeper_buffer
 #include <zookeeper/zookeeper.h>
@@ -24,7 +27,10 @@
 #include "common/node/acl.h"
 #include "fs/ctl/migrate/migrate.h"
 
-#define SESSION_TIMEOUT_MS    30000
+#define SESSION_TIMEOUT_MS 30000
+/* Two ensembles of quorumfs use the same session ids. So each import adds up to this much to its timeout, by which it
+ * tells its own session from another. */
+#define SESSION_MARK_MS       997
 #define PACKET_OVERHEAD_BYTES 256u /* bytes of a create besides path, data and ACL */
 #define SCHEME_BYTES          16u  /* size of the scheme of an --auth, with its NUL */
 #define COUNTER_NAME          "/quorumctl-counter"
@@ -70,8 +76,11 @@ struct side {
     atomic_int state;             /* last reported state of the session */
     atomic_bool auth_refused;
     atomic_bool
-        needs_login;       /* a server has closed the session, because it lacks a required login */
-    pthread_mutex_t mutex; /* protects `answered` */
+        needs_login; /* a server has closed the session, because it lacks a required login */
+    struct migrate_search search; /* invariant 3 */
+    bool is_checked;              /* the search has allowed the present session */
+    bool was_elsewhere;           /* some session was not at the target */
+    pthread_mutex_t mutex;        /* protects `answered` */
     struct requests answered;
 };
 
@@ -368,8 +377,9 @@ static void send_request(struct request *request)
     const struct migrate_task *task = request->task;
     struct ACL_vector acl = {0};
 
-    if (*request->side->auths != NULL) { /* Requests must wait for the credentials. */
+    if (*request->side->auths != NULL || !request->side->is_checked) {
         STAILQ_INSERT_TAIL(&request->side->lost, request, link);
+        (void)uv_async_send(&request->side->woken);
         return;
     }
     bool has_acl = task->op == OP_MAKE || task->op == OP_SET_ACL;
@@ -499,9 +509,10 @@ static bool open_session(struct side *side)
 {
     side->state = ZOO_CONNECTING_STATE;
     side->auths = side->all_auths;
-    side->handle =
-        zookeeper_init2((const char *)side->migration->place.hosts.data, on_watch,
-                        SESSION_TIMEOUT_MS, NULL, side, ZOO_NO_LOG_CLIENTENV, discard_log);
+    side->is_checked = !side->migration->imports || side->migration->dry;
+    side->handle = zookeeper_init2((const char *)side->migration->place.hosts.data, on_watch,
+                                   SESSION_TIMEOUT_MS + 1 + getpid() % SESSION_MARK_MS, NULL, side,
+                                   ZOO_NO_LOG_CLIENTENV, discard_log);
     if (side->handle == NULL) {
         migrate_fail(side->migration, NULL, side->side.name, ERR_INVALID, "no such host");
         return false;
@@ -539,6 +550,41 @@ static void renew_session(struct side *side)
     (void)open_session(side);
 }
 
+/* An import may copy from one path of the ensemble to another, if that is what it began with. */
+static void on_searched(void *arg, enum err err, bool is_at_target)
+{
+    struct side *side = arg;
+    struct migration *migration = side->migration;
+
+    if (err == ERR_CANCELED) {
+        return; /* by side_free */
+    }
+    if (err != ERR_OK) {
+        migrate_fail(migration, NULL, migration->target->name, err, NULL);
+    } else if (is_at_target &&
+               (side->was_elsewhere || strcmp(migration->from, migration->to) == 0)) {
+        migrate_taken_over(migration);
+    } else if (side->handle != NULL &&
+               (uint64_t)zoo_client_id(side->handle)->client_id == side->search.session) {
+        side->is_checked = true;
+        side->was_elsewhere = !is_at_target;
+    }
+    (void)uv_async_send(&side->woken);
+}
+
+static void check_session(struct side *side)
+{
+    if (side->search.call == NULL && !STAILQ_EMPTY(&side->lost)) {
+        side->search =
+            (struct migrate_search){.ctl = side->migration->ctl,
+                                    .session = (uint64_t)zoo_client_id(side->handle)->client_id,
+                                    .timeout_ms = (uint32_t)zoo_recv_timeout(side->handle),
+                                    .done = on_searched,
+                                    .arg = side};
+        migrate_search_session(&side->search);
+    }
+}
+
 static void on_woken(uv_async_t *async)
 {
     struct side *side = async->data;
@@ -560,7 +606,11 @@ static void on_woken(uv_async_t *async)
         end_lost(side, ERR_CLOSED);
     } else if ((state == ZOO_CONNECTED_STATE || state == ZOO_READONLY_STATE) && send_auths(side)) {
         (void)uv_timer_stop(&side->timer);
-        send_lost(side);
+        if (side->is_checked) {
+            send_lost(side);
+        } else {
+            check_session(side);
+        }
     } else {
         start_deadline(side);
     }
@@ -622,6 +672,10 @@ static void side_free(struct migrate_side *base)
 {
     struct side *side = (struct side *)base;
 
+    while (side->search.call != NULL) {
+        client_cancel(side->search.ctl->client, side->search.call);
+        (void)uv_run(&side->search.ctl->loop, UV_RUN_ONCE);
+    }
     if (side->handle != NULL) {
         (void)zookeeper_close(side->handle); /* The library calls no callback after this. */
     }

@@ -17,8 +17,8 @@
  *
  * Fails with ERR_NO_NODE if there is no snapshot or if transactions are missing. Fails with ERR_MALFORMED if a file is
  * damaged. `message` explains these errors, and also disk errors. Other possible errors are ERR_MEMORY and
- * ERR_NAME_TOO_LONG. On success, `message` gets a warning in two cases: no log follows the snapshot (as in most
- * backups), or the last log of an epoch is incomplete. */
+ * ERR_NAME_TOO_LONG. On success, `message` gets a warning in three cases: no log follows the snapshot (as in most
+ * backups), the last log of an epoch is incomplete, or an epoch file is unusable. */
 enum err files_read(const char *dir, const char *log_dir, struct image *out,
                     struct buffer *message);
 

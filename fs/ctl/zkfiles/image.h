@@ -53,6 +53,7 @@ struct image {
     struct image_owners owned; /* ephemeral nodes (image_own) */
     size_t count;
     uint64_t zxid;        /* zxid of the newest transaction in the image */
+    uint64_t epoch_zxid;  /* start of the newest epoch in the epoch files, or 0 */
     uint64_t logged_zxid; /* newest zxid in the logs that were read, or 0 */
     bool log_is_cut;      /* the last log that was read ends in an incomplete entry */
     struct scratch scratch;

@@ -8,11 +8,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "fs/ctl/zkfiles/files.h"
 
 #include "common/base/array.h"
+#include "common/base/limits.h"
+#include "common/host/parse.h"
 
 #define FILES_MAX 100000u
 #define FILE_PATH_BYTES \
@@ -210,6 +213,38 @@ static enum err read_logs(const char *dir, struct image *image, struct buffer *m
     return err;
 }
 
+/* ---- its epochs ---- */
+
+/* Raises image->epoch_zxid by one epoch file. A new leader shows its clients the start of its epoch, and until the next
+ * write no log or snapshot has that zxid. Standalone servers and most backups have no such files. */
+static void read_epoch(const char *dir, const char *name, struct image *image,
+                       struct buffer *message)
+{
+    char path[FILE_PATH_BYTES];
+    char text[32] = "";
+    uint64_t epoch = 0;
+
+    (void)snprintf(path, sizeof path, "%s/%s", dir, name);
+    FILE *file = fopen(path, "re");
+    if (file == NULL && errno == ENOENT) {
+        return;
+    }
+    const char *trouble = file == NULL ? strerror(errno) : "not the number of an epoch";
+    if (file != NULL) {
+        text[fread(text, 1, sizeof text - 1, file)] = '\0';
+        (void)fclose(file);
+    }
+    text[strcspn(text, "\r\n")] = '\0';
+    if (parse_u64(text, 0, ZXID_ABOVE_MAX >> EPOCH_SHIFT, &epoch) == ERR_OK) {
+        image->epoch_zxid = MAX(image->epoch_zxid, epoch << EPOCH_SHIFT);
+        return;
+    }
+    (void)buffer_printf(
+        message,
+        "%s%s: %s. If clients have seen a higher zxid than the log has, name it with --zxid",
+        message->len != 0 ? "; " : "", path, trouble);
+}
+
 /* ---- snapshot and logs together ---- */
 
 /* Sets `out` to DIR/version-2 if that directory exists, and to `dir` otherwise. Returns false if the path is too
@@ -257,6 +292,10 @@ enum err files_read(const char *dir, const char *log_dir, struct image *out, str
                             "%s: no transaction log found, so later changes are missing. If the "
                             "server has a dataLogDir, name it with --logs",
                             snapshot);
+    }
+    if (err == ERR_OK) {
+        read_epoch(data, "currentEpoch", out, message);
+        read_epoch(data, "acceptedEpoch", out, message);
     }
     return err;
 }

@@ -104,6 +104,9 @@ enum err tree_session_open(struct apply *apply, const void *message)
         apply->out->replayed = true;
         return ERR_OK;
     }
+    if (op->in_order && tree_unfinished_import(tree) != NULL) {
+        return ERR_NOT_READY; /* The replica that proposed this had not yet applied the import's start. */
+    }
     if (tree->session_count >= tree_fleet_limit(tree, SESSIONS_MAX) ||
         (op->in_order &&
          tree->zookeeper_session_count >= tree_fleet_limit(tree, ZK_SESSIONS_MAX))) {

@@ -10,10 +10,14 @@
  * zxids exceed those of the old ensemble. Only new log entries get the higher zxids; older entries keep theirs. Zxids
  * therefore still ascend, and clients can compare them across the jump, even if they stay connected.
  *
+ * The higher zxids would admit those clients to a half-copied tree, and a restarted client has seen no zxid at all.
+ * So the entry that raises the zxids of an empty tree also closes the ensemble, until the import opens it again.
+ *
  * Invariant: each jump is an element of tree->zxid_bases, and both `from` and `added` ascend in that array.
  */
 #include <inttypes.h>
 
+#include "common/node/path.h"
 #include "server/tree/ops/file.h"
 #include "server/tree/ops/operation.h"
 #include "server/tree/ops/zookeeper_internal.h"
@@ -223,20 +227,19 @@ uint64_t tree_zookeeper_zxid(const struct tree *tree, uint64_t zxid)
 bool zxid_is_valid(const void *message)
 {
     const Wire__ZxidOp *op = message;
+    bool has_target =
+        op->target.len != 0 && op->target.len <= PATH_BYTES_MAX &&
+        path_check((const char *)op->target.data, op->target.len, NAME_BYTES_MAX) == ERR_OK;
 
-    return op->above <= ZXID_ABOVE_MAX;
+    return op->above <= ZXID_ABOVE_MAX && (has_target || !(op->closes || op->opens));
 }
 
-enum err tree_zxid_raise(struct apply *apply, const void *message)
+static enum err raise_above(const struct apply *apply, uint64_t above)
 {
-    const Wire__ZxidOp *op = message;
     struct tree *tree = apply->tree;
-    uint64_t next = ((op->above >> EPOCH_BITS) + 1) << EPOCH_BITS;
+    uint64_t next = ((above >> EPOCH_BITS) + 1) << EPOCH_BITS;
 
-    if (!apply->who.trusted) {
-        return ERR_PERM;
-    }
-    if (tree_zookeeper_zxid(tree, apply->zxid) > op->above) {
+    if (tree_zookeeper_zxid(tree, apply->zxid) > above) {
         return ERR_OK;
     }
     if (tree->zxid_base_count == ZXID_BASES_MAX) {
@@ -250,5 +253,65 @@ enum err tree_zxid_raise(struct apply *apply, const void *message)
         put_be64(row + i * BASE_BYTES + 8, tree->zxid_bases[i].added);
     }
     row_put(tree, ZXID_BASES_KEY, row, tree->zxid_base_count * BASE_BYTES);
+    return ERR_OK;
+}
+
+/* ---- imports ---- */
+
+static void remember_target(struct tree *tree, const uint8_t *path, size_t len)
+{
+    CHECK(len <= PATH_BYTES_MAX);
+    memcpy(tree->import_target, path, len);
+    tree->import_target[len] = '\0';
+}
+
+void import_target_load(struct tree *tree)
+{
+    const struct buffer *row = row_read(tree, IMPORT_KEY);
+
+    if (row != NULL) {
+        remember_target(tree, row->data, row->len);
+    }
+}
+
+const char *tree_unfinished_import(const struct tree *tree)
+{
+    return tree->import_target[0] != '\0' ? tree->import_target : NULL;
+}
+
+/* True if the root has no data, and no child but /zookeeper. */
+static bool is_tree_empty(const struct apply *apply)
+{
+    static const char own[] = "/zookeeper";
+    const struct tree_address address = {.path = (const uint8_t *)own, .path_len = sizeof own - 1};
+    const struct tree_identity who = {.trusted = true};
+    struct place *at = &apply->tree->scratch.at;
+
+    return place_resolve(apply->tree, &address, &who, at) == ERR_OK &&
+           at->parent->attr.children == (at->has_node ? 1u : 0u) &&
+           at->parent->attr.data_bytes == 0;
+}
+
+enum err tree_zxid_raise(struct apply *apply, const void *message)
+{
+    const Wire__ZxidOp *op = message;
+    struct tree *tree = apply->tree;
+    const char *unfinished = tree_unfinished_import(tree);
+
+    if (!apply->who.trusted) {
+        return ERR_PERM;
+    }
+    enum err err = raise_above(apply, op->above);
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (op->closes && is_tree_empty(apply)) {
+        row_put(tree, IMPORT_KEY, op->target.data, op->target.len);
+        remember_target(tree, op->target.data, op->target.len);
+    } else if (op->opens && unfinished != NULL &&
+               path_is_within(unfinished, strlen(unfinished), op->target.data, op->target.len)) {
+        row_remove(tree, IMPORT_KEY);
+        tree->import_target[0] = '\0';
+    }
     return ERR_OK;
 }

@@ -13,6 +13,10 @@ struct tree;
  * result exceeds the log index once an import has raised the zxids. */
 uint64_t tree_zookeeper_zxid(const struct tree *tree, uint64_t zxid);
 
+/* The target path of the import that has closed the ensemble to new sessions of ZooKeeper clients, or NULL if the
+ * ensemble is open. Valid until the next entry is applied. */
+const char *tree_unfinished_import(const struct tree *tree);
+
 /* True if ZooKeeper allows this name. The general rules for names in the tree are not checked here. */
 bool tree_zookeeper_name_is_valid(const uint8_t *name, size_t len);
 

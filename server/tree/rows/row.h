@@ -53,6 +53,7 @@
  *     'M' 's', 'M' 'm'                     state of the tree, newest members entry
  *     'M' 'z'                              offsets of the zxids that ZooKeeper clients see: a list of
  *                                          be64(first entry) be64(offset from that entry on)
+ *     'M' 'i'                              the target path of the import that has closed the ensemble
  *     'M' 'c'                              be64(entry) of the newest ConfigOp, and its members
  *     'M' 'n'                              the newest ConfigOp.with_addresses
  *     'M' 'o'                              be64(index) of struct tree_origin, and its lineage if that is known
@@ -110,6 +111,7 @@ struct row_key {
 #define STATE_KEY      ((struct row_key){.len = 2, .bytes = "Ms"})
 #define MEMBERS_KEY    ((struct row_key){.len = 2, .bytes = "Mm"})
 #define ZXID_BASES_KEY ((struct row_key){.len = 2, .bytes = "Mz"})
+#define IMPORT_KEY     ((struct row_key){.len = 2, .bytes = "Mi"})
 #define CONFIG_KEY     ((struct row_key){.len = 2, .bytes = "Mc"})
 #define ADDRESSES_KEY  ((struct row_key){.len = 2, .bytes = "Mn"})
 #define ORIGIN_KEY     ((struct row_key){.len = 2, .bytes = "Mo"})

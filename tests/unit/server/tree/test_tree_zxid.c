@@ -126,6 +126,60 @@ TEST_F(raising_zxids_needs_its_level)
     assert_err(raise_zxid(EPOCH), ERR_MALFORMED);
 }
 
+/* ---- imports ---- */
+
+#define close_for(path) apply(REQUEST_ZXID(EPOCH, .closes = true, .target = wire_text(path)))
+#define open_for(path)  apply(REQUEST_ZXID(0, .opens = true, .target = wire_text(path)))
+
+TEST_F(a_closed_tree_opens_only_native_sessions)
+{
+    start_tree(FEATURE_IMPORTS);
+    assert_ok(open_numbered_session(1, /* in_order */ true));
+    assert_ok(close_for("/app"));
+    reopen();
+    assert_string_equal(tree_unfinished_import(TREE), "/app");
+    assert_err(open_numbered_session(2, /* in_order */ true), ERR_NOT_READY);
+    assert_ok(open_numbered_session(1, /* in_order */ true)); /* a retry */
+    assert_ok(open_numbered_session(3, /* in_order */ false));
+    assert_ok(open_for("/app"));
+    reopen();
+    assert_ok(open_numbered_session(2, /* in_order */ true));
+}
+
+TEST_F(only_an_import_that_covers_the_first_one_opens_the_tree)
+{
+    start_tree(FEATURE_IMPORTS);
+    assert_ok(close_for("/app"));
+    make_dir("/app");
+    assert_ok(close_for("/ap"));
+    assert_ok(open_for("/ap"));
+    assert_ok(open_for("/app/below"));
+    assert_string_equal(tree_unfinished_import(TREE), "/app");
+    assert_ok(open_for("/"));
+    assert_null(tree_unfinished_import(TREE));
+}
+
+TEST_F(a_tree_with_a_node_stays_open)
+{
+    start_tree(FEATURE_IMPORTS);
+    make_dir("/mine");
+    assert_ok(close_for("/app"));
+    assert_null(tree_unfinished_import(TREE));
+    assert_int_equal(shown_now(), 2 * EPOCH);
+}
+
+TEST_F(closing_needs_its_level_a_path_and_trust)
+{
+    start_tree(FEATURE_IMPORTS - 1);
+    assert_err(close_for("/"), ERR_MALFORMED);
+    start_tree(FEATURE_IMPORTS);
+    assert_err(close_for(""), ERR_MALFORMED);
+    assert_err(close_for("app"), ERR_MALFORMED);
+    become_user(1000);
+    assert_err(close_for("/"), ERR_PERM);
+    assert_null(tree_unfinished_import(TREE));
+}
+
 /* ---- sequence numbers ---- */
 
 TEST_F(sequence_numbers_continue_from_the_value_that_is_set)
