@@ -100,6 +100,9 @@ struct node_attr {
     bool was_file;
     bool in_place;   /* the last change of the data was no replacement (Attr.in_place) */
     bool unfinished; /* the creator is about to write the first content */
+    /* A rename has put this file in the place of another one. ZooKeeper clients then see `moved` as a change of the
+     * data (node_zookeeper_mzxid). */
+    bool has_replaced;
     /* PERMISSIONS_SET_* bits. They record whether mode, owner and group were set before the file's first write. */
     uint8_t permissions_set;
 };
@@ -108,6 +111,12 @@ struct node_attr {
 static inline uint64_t node_data_id(const struct node_attr *attr)
 {
     return attr->data_id != 0 ? attr->data_id : attr->ino;
+}
+
+/* The last change of the data at the node's path. Mounts need the node's own mzxid instead, which names their cached data. */
+static inline uint64_t node_zookeeper_mzxid(const struct node_attr *attr)
+{
+    return attr->has_replaced && attr->moved > attr->mzxid ? attr->moved : attr->mzxid;
 }
 
 enum change_kind { /* the numbers of wire.proto's EventKind */
@@ -160,6 +169,7 @@ struct tree_change {
     struct node_attr to_parent_attr;
     bool replaced;
     bool exchanged;
+    bool is_edit;                /* RENAMED: ZooKeeper clients see new data, not a new node */
     bool only_finished;          /* ATTR: only `unfinished` has changed */
     bool only_times;             /* ATTR: neither permissions nor extended attributes were set */
     bool only_xattr;             /* ATTR: an extended attribute other than an ACL was set */

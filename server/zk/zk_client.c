@@ -96,7 +96,7 @@ struct tree_identity zk_identity(const struct zk_client *zk)
 void zk_put_stat(const struct tree *tree, struct jute_out *out, const struct node_attr *attr)
 {
     jute_put_long(out, (int64_t)tree_zookeeper_zxid(tree, attr->czxid));
-    jute_put_long(out, (int64_t)tree_zookeeper_zxid(tree, attr->mzxid));
+    jute_put_long(out, (int64_t)tree_zookeeper_zxid(tree, node_zookeeper_mzxid(attr)));
     jute_put_long(out, attr->birth_ns / 1000000);
     jute_put_long(out,
                   (attr->entry_mtime_ns != 0 ? attr->entry_mtime_ns : attr->mtime_ns) / 1000000);

@@ -75,7 +75,7 @@ int32_t zk_code_of(enum err err)
         {ERR_EXISTS, ZK_NODE_EXISTS},
         {ERR_BAD_VERSION, ZK_BAD_VERSION},
         {ERR_NOT_EMPTY, ZK_NOT_EMPTY},
-        {ERR_HAS_HISTORY, ZK_NOT_EMPTY},
+        {ERR_HAS_HISTORY, ZK_NO_AUTH}, /* A recursive delete would retry ZK_NOT_EMPTY forever. */
         {ERR_ACCESS, ZK_NO_AUTH},
         {ERR_PERM, ZK_NO_AUTH},
         {ERR_BUSY, ZK_NO_AUTH},

@@ -4,7 +4,8 @@
  * paths in the change records.
  *
  * ZooKeeper has no rename, so its clients see a rename in a mount as the deletion of the old subtree and the creation
- * of the new one. A change of mode, owner or kind causes no event.
+ * of the new one. But a file that replaces a file is an edit, as by sed -i: its path never stops existing, so the watchers
+ * of that path hear of new data. A change of mode, owner or kind causes no event.
  *
  * Invariants:
  *   1. A watch is in its path's list, in its watcher's list, and in the table of pairs. Its bits are never 0.
@@ -333,6 +334,7 @@ struct watch_event {
     const uint8_t *path;
     size_t len;
     struct zk_event_node subject;
+    struct zk_event_node *replaced; /* for an edit, the file that had the path before; else NULL */
 };
 
 /* Sets the node that the event is about, and the directory that contains it. */
@@ -353,7 +355,9 @@ static void notify(struct watch_event *event, struct zk_watcher *watcher)
         return;
     }
     watcher->stamp = replica->zk->watches.stamp;
-    if (zk_may_see_event(&event->subject, zk_of(watcher->client))) {
+    const struct zk_client *zk = zk_of(watcher->client);
+    if (zk_may_see_event(&event->subject, zk) ||
+        (event->replaced != NULL && zk_may_see_event(event->replaced, zk))) {
         uint64_t zxid = tree_zookeeper_zxid(replica->tree, event->subject.result->zxid);
         zk_event_send(replica, watcher->client, event->type, zxid, event->path, event->len);
     }
@@ -488,7 +492,36 @@ static enum err subtree_event(const struct side *side, enum zk_event event,
     return err;
 }
 
-/* Reports a rename. If the rename replaced a node, that node gets a single "deleted" event, because it cannot have had
+/* Reports that the file `now` has taken the place of the file `old` at the path of `at`. */
+static void edited_event(const struct watch_event *at, const struct node_attr *now,
+                         const struct node_attr *old)
+{
+    struct watch_event edited = *at;
+    struct watch_event before = *at;
+
+    set_node(&edited, now, at->subject.dir);
+    set_node(&before, old, at->subject.dir);
+    edited.type = ZK_NODE_DATA_CHANGED;
+    edited.replaced = &before.subject;
+    node_event(&edited);
+}
+
+/* Reports a rename of a file over a file, or an exchange of two files. */
+static void edit_events(struct watch_event *from, const struct watch_event *to,
+                        const struct tree_change *change)
+{
+    if (change->exchanged) {
+        edited_event(from, &change->replaced_attr, &change->attr);
+    } else {
+        from->type = ZK_NODE_DELETED;
+        node_event(from);
+    }
+    edited_event(to, &change->attr, &change->replaced_attr);
+    children_event(from, &change->parent_attr);
+    children_event(to, &change->to_parent_attr);
+}
+
+/* Reports any other rename. If the rename replaced a node, that node gets a single "deleted" event, because it cannot have had
  * children. */
 static enum err renamed_event(const struct watch_event *from, const struct watch_event *to,
                               const struct tree_change *change)
@@ -557,7 +590,11 @@ static enum err record_event(struct replica *replica, const struct tree_result *
         to.path = record->bytes + record->path_len;
         to.len = record->to_path_len;
         to.subject.dir = change->to_parent;
-        return renamed_event(&event, &to, change);
+        if (!change->is_edit) {
+            return renamed_event(&event, &to, change);
+        }
+        edit_events(&event, &to, change);
+        break;
     case CHANGE_ATTR:
         break;
     }

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# ZooKeeper's Java client and the recipes of Apache Curator: JavaClient.java and CuratorClient.java,
-# compiled here.
+# ZooKeeper's Java client and the recipes of Apache Curator: JavaClient.java, CuratorClient.java and
+# CuratorEditsClient.java, compiled here.
 
 load ../lib/clients
 
@@ -36,4 +36,10 @@ java_client()
 
 @test "Curator: locks, leaders, caches, barriers and counters work on three replicas" {
     java_client CuratorClient 3
+}
+
+@test "Curator: TreeCache and CuratorCache follow an older file that is renamed over a node" {
+    start_with 1 'zk_default_acl = world:anyone:cdrwa'
+    mount_tree m 1
+    timeout 90 "${JAVA[@]}" -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$JARS:$CLASSES" CuratorEditsClient "$SERVERS" "$T/m"
 }

@@ -61,6 +61,20 @@ static bool is_same_type(const Wire__Attr *local, const struct subtree_node *tod
     return local->kind == (subtree_is_dir(today) ? WIRE__KIND__KIND_DIR : WIRE__KIND__KIND_FILE);
 }
 
+/* Takes each blank node for a file if the local node with its path is one. */
+static void take_blanks_for_files(struct put *put)
+{
+    const struct subtree *local = &put->local.subtree;
+
+    for (size_t i = 0; i < put->today.count; i++) {
+        struct subtree_node *today = &put->today.nodes[i];
+        size_t found = subtree_is_blank(today) ? subtree_find(local, today->path) : SUBTREE_NONE;
+        if (found != SUBTREE_NONE && put->pairs[found].local.attr.kind == WIRE__KIND__KIND_FILE) {
+            today->attr.face = WIRE__FACE__FACE_FILE;
+        }
+    }
+}
+
 static enum err take_chunk(void *arg, size_t item, enum err err, const Wire__Answer *answer)
 {
     struct put *put = arg;
@@ -418,6 +432,7 @@ static enum err compare_and_send(struct put *put, const struct plan *empty,
             (void)subtree_fail(&put->today, err);
             return err;
         }
+        take_blanks_for_files(put);
         if (!check_trees(put)) {
             return ERR_INVALID;
         }

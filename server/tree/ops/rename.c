@@ -76,6 +76,23 @@ static enum err check_holders(const struct apply *apply, const struct place *fro
     return err;
 }
 
+/* Returns `old` as it counts when `node` replaces it. An empty PLAIN node that never had a child shows as a directory,
+ * but may be a client's empty file. So `quorumctl put` can replace it by a file that the same transaction has created. */
+static struct node_attr as_replaced(const struct apply *apply, const struct node_attr *node,
+                                    const struct node_attr *old)
+{
+    struct node_attr counted = *old;
+    bool is_blank = old->kind == NODE_PLAIN && old->face == FACE_BY_CONTENT &&
+                    old->data_bytes == 0 && old->creates == 0 && old->children == 0;
+
+    if (apply->tree->feature_level >= FEATURE_EDITS && is_blank &&
+        (node->kind == NODE_FILE || node->kind == NODE_PLAIN) && !node_shows_as_dir(node) &&
+        node->czxid == apply->zxid) {
+        counted.face = FACE_AS_FILE;
+    }
+    return counted;
+}
+
 /* Checks that `node` may replace `old`. */
 static enum err check_replace(const struct node_attr *node, const struct node_attr *old)
 {
@@ -222,7 +239,8 @@ static enum err check(struct apply *apply, const Wire__RenameOp *op,
     if (err != ERR_OK || !to->has_node || op->exchange) {
         return err;
     }
-    err = check_replace(&from->node->attr, &to->node->attr);
+    const struct node_attr old = as_replaced(apply, &from->node->attr, &to->node->attr);
+    err = check_replace(&from->node->attr, &old);
     return err != ERR_OK ? err : history_check_removal(tree, to->node->attr.ino);
 }
 
@@ -242,9 +260,9 @@ static void put_at(const struct apply *apply, struct node *node, const struct no
 }
 
 /* Moves a node to the target name and replaces any node that has this name. change->acl_at locates the saved ACL of the
- * replaced node. */
+ * replaced node. Sets change->is_edit. */
 static void move(struct apply *apply, struct place *from, struct place *to,
-                 const struct tree_change *change)
+                 struct tree_change *change)
 {
     struct tree *tree = apply->tree;
     bool is_dir = from->node->attr.kind == NODE_DIR;
@@ -252,8 +270,13 @@ static void move(struct apply *apply, struct place *from, struct place *to,
 
     inherit_note_vacated(apply, &from->node->attr, from->node->name);
     if (to->has_node) {
-        inherit_from(apply, &from->node->attr, &to->node->attr,
-                     tree->output.gone_acls.data + change->acl_at, change->acl_len);
+        const struct node_attr old = as_replaced(apply, &from->node->attr, &to->node->attr);
+        change->is_edit = inherit_is_edit(tree, &from->node->attr, &old);
+        if (change->is_edit) {
+            inherit_version(&from->node->attr, old.version);
+        }
+        inherit_from(apply, &from->node->attr, &old, tree->output.gone_acls.data + change->acl_at,
+                     change->acl_len);
         link_drop(apply, to->node);
     } else {
         inherit_at_name(apply, &from->node->attr, to->parent->attr.ino, to->name);
@@ -264,12 +287,21 @@ static void move(struct apply *apply, struct place *from, struct place *to,
     dir_changed(apply, to->parent, to->has_node ? DIR_REPLACED : DIR_ADDED, replaced_dir, is_dir);
 }
 
-static void exchange(struct apply *apply, struct place *from, struct place *to)
+/* Sets change->is_edit, which then holds for both names. */
+static void exchange(struct apply *apply, struct place *from, struct place *to,
+                     struct tree_change *change)
 {
     struct tree *tree = apply->tree;
     bool from_is_dir = from->node->attr.kind == NODE_DIR;
     bool to_is_dir = to->node->attr.kind == NODE_DIR;
 
+    change->is_edit = inherit_is_edit(tree, &from->node->attr, &to->node->attr) &&
+                      inherit_is_edit(tree, &to->node->attr, &from->node->attr);
+    if (change->is_edit) {
+        uint32_t from_version = from->node->attr.version;
+        inherit_version(&from->node->attr, to->node->attr.version);
+        inherit_version(&to->node->attr, from_version);
+    }
     node_unlink(tree, from->node);
     node_unlink(tree, to->node);
     put_at(apply, from->node, &to->parent->attr, to->name);
@@ -358,7 +390,7 @@ static enum err rename_node(struct apply *apply, const void *message)
         acl_keep(apply->tree, &to->node->attr, change);
     }
     if (op->exchange) {
-        exchange(apply, from, to);
+        exchange(apply, from, to, change);
     } else {
         move(apply, from, to, change);
     }

@@ -70,7 +70,10 @@ static enum err check_times(const struct apply *apply, const struct node_attr *a
 void attr_note_permissions(const struct tree *tree, struct node_attr *attr, unsigned permissions)
 {
     attr->aversion++;
-    if (tree->feature_level >= FEATURE_NEW_FILES && attr->kind == NODE_FILE && attr->version == 0) {
+    /* A rename over another file raises the version without a write. */
+    bool is_unwritten = attr->version == 0 || (attr->has_replaced && attr->mzxid == attr->czxid);
+
+    if (tree->feature_level >= FEATURE_NEW_FILES && attr->kind == NODE_FILE && is_unwritten) {
         attr->permissions_set |= (uint8_t)permissions;
     }
 }

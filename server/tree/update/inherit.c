@@ -60,6 +60,24 @@ void inherit_from(const struct apply *apply, struct node_attr *successor,
     successor->mode = mode & (successor->mode | old->mode | ~MODE_OTHERS_READ);
 }
 
+/* ---- edits ---- */
+
+bool inherit_is_edit(const struct tree *tree, const struct node_attr *successor,
+                     const struct node_attr *old)
+{
+    /* The end of an ephemeral node releases a lock or a leadership, so its watchers must hear of that. */
+    return tree->feature_level >= FEATURE_EDITS && !node_shows_as_dir(successor) &&
+           !node_shows_as_dir(old) && old->owner == 0;
+}
+
+void inherit_version(struct node_attr *successor, uint32_t old_version)
+{
+    successor->has_replaced = true;
+    if (successor->version <= old_version) {
+        successor->version = old_version + 1;
+    }
+}
+
 /* ---- vacated names ---- */
 
 static struct row_key key_of_vacated_name(uint64_t parent, struct node_name name)

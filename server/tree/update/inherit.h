@@ -11,6 +11,12 @@
  * empty. The caller must call node_store. */
 void inherit_from(const struct apply *apply, struct node_attr *successor,
                   const struct node_attr *old, const uint8_t *acl, size_t len);
+/* True if ZooKeeper clients see it as a change of the data that a rename puts `successor` in the place of `old`. */
+bool inherit_is_edit(const struct tree *tree, const struct node_attr *successor,
+                     const struct node_attr *old);
+/* Call for such an edit. The caches of clients take the new data only if its version and mzxid are higher than the old
+ * ones, even if the successor is the older file. The caller must set `moved`, and call node_store. */
+void inherit_version(struct node_attr *successor, uint32_t old_version);
 /* Call when `successor` takes a free name. A file of a ZooKeeper application might have had that name until a recent
  * rename. If so, `successor` inherits from that file as in inherit_from. */
 void inherit_at_name(const struct apply *apply, struct node_attr *successor, uint64_t parent,
