@@ -86,6 +86,7 @@ void replica_log_saved(struct replica *replica, const struct log_saved *saved)
         struct raft_event event = {
             .type = RAFT_EV_LOG_SAVED, .index = saved->index, .term = saved->entry_term};
         histogram_add(&replica->stats.sync, saved->sync_us_max);
+        stats_summary_add(&replica->stats.syncs, saved->sync_us_max);
         replica_signal(replica, event);
     }
     upkeep_log_saved(replica, saved);
@@ -198,6 +199,7 @@ static void apply_entry(struct replica *replica, struct raft_entry *entry)
         }
         return;
     }
+    replica->stats.commits++;
     replica->loop->log_bytes += entry->len + sizeof *entry;
     if (tree_entry.command && replica->leader == replica->identity.id) {
         zk_proposed(replica->zk, entry->len);
@@ -328,6 +330,7 @@ static void save(struct replica *replica, const struct raft_effects *effects)
     if (effects->lost_index != 0) {
         losses_log_reported(replica, effects);
     }
+    replica->stats.proposals += effects->save_count;
     struct log_save work = {
         .save_term = effects->save_term,
         .term = effects->term,
@@ -438,10 +441,27 @@ static void effects_round(struct replica *replica)
     }
 }
 
+/* Call before the replica takes over the leader and the term of `status`. */
+static void time_election(struct replica *replica, const struct raft_status *status)
+{
+    struct stats *stats = &replica->stats;
+    bool is_new_leader = status->leader != replica->leader || status->term != replica->term;
+
+    if (stats->elections_begun == stats->elections.count &&
+        (status->leader == 0 || is_new_leader)) {
+        stats->elections_begun++;
+        stats->election_begin_ms = replica->now_ms;
+    }
+    if (stats->elections_begun != stats->elections.count && status->leader != 0) {
+        stats_summary_add(&stats->elections, (replica->now_ms - stats->election_begin_ms) * 1000);
+    }
+}
+
 void replica_follow_role(struct replica *replica)
 {
     struct raft_status status;
     raft_status(replica->raft, &status);
+    time_election(replica, &status);
     if (status.role != replica->role || status.leader != replica->leader ||
         status.term != replica->term) {
         log_info("replica", "leader_change",

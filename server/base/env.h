@@ -231,6 +231,8 @@ enum zk_publish {
 };
 
 /* The options for ZooKeeper clients. A zeroed struct selects ZooKeeper's defaults. */
+#define ZK_SUPER_USERS_MAX 16u /* each login is compared with all of them */
+
 struct zk_options {
     uint32_t timeout_ms_min;   /* shortest session timeout; 0 means 4 s */
     uint32_t timeout_ms_max;   /* 0: 40 s */
@@ -240,8 +242,11 @@ struct zk_options {
     /* The enabled four-letter words, separated by commas; `*` means all. srvr is always enabled. */
     char words[ZK_WORDS_BYTES_MAX + 1];
     char super_digest[ZK_SUPER_DIGEST_BYTES_MAX + 1]; /* user:BASE64 of the superuser; "": none */
-    /* A superuser authenticated by SASL or a certificate: SCHEME:NAME. */
-    char super_user[ZK_SUPER_DIGEST_BYTES_MAX + 1];
+    /* The superusers that are authenticated by SASL or a certificate, each as SCHEME:NAME. */
+    struct zk_super_users {
+        size_t count;
+        char name[ZK_SUPER_USERS_MAX][ZK_SUPER_DIGEST_BYTES_MAX + 1];
+    } super_users;
     /* If true, a client can change the members if it has write access to /zookeeper/config. */
     bool reconfig_enabled;
     enum zk_publish publish_addresses; /* the setting; ZK_PUBLISH_UNKNOWN without one */
@@ -279,6 +284,7 @@ struct replica_options {
     uint64_t file_bytes_max;
     /* interval between the leader's searches for expired nodes; 0 disables them */
     uint32_t reap_ms;
+    bool requires_login;  /* clients of other hosts must log in */
     bool lacks_peer_port; /* no other replica can connect to this one */
     bool join;            /* wait to join an ensemble; do not create one */
     bool lacks_store; /* the tree is empty until a snapshot arrives: do not call replica_start */

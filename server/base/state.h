@@ -60,8 +60,11 @@ struct reaper {
     uint64_t expire_age_ms; /* age in the proposed ExpireOp; 0: none is pending */
     uint64_t due_ms;        /* time of the next part of a search */
     uint64_t after;         /* the search continues after this ino */
-    uint64_t age_ms;        /* the ensemble's age as last read from the tree */
-    uint64_t age_seen_ms;   /* when this replica first saw the current value of age_ms, or 0 */
+    uint64_t reap_age_ms;   /* age in the proposed ReapOp; 0: none is pending */
+    uint64_t containers_due_ms; /* the first search from this time on removes containers too */
+    bool takes_containers;      /* the running search does so */
+    uint64_t age_ms;            /* the ensemble's age as last read from the tree */
+    uint64_t age_seen_ms;       /* when this replica first saw the current value of age_ms, or 0 */
 };
 
 /* server/ensemble/rebuild.c; reports.c reads `source` */

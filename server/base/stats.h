@@ -34,8 +34,35 @@ struct stats_large {
     uint64_t children;
 };
 
+/* Durations since the start, as ZooKeeper's monitors expect them. */
+struct stats_summary {
+    uint64_t count;
+    uint64_t total_us;
+    uint64_t min_us;
+    uint64_t max_us;
+};
+
+static inline void stats_summary_add(struct stats_summary *summary, uint64_t us)
+{
+    if (summary->count == 0 || us < summary->min_us) {
+        summary->min_us = us;
+    }
+    if (us > summary->max_us) {
+        summary->max_us = us;
+    }
+    summary->count++;
+    summary->total_us += us;
+}
+
 struct stats {
-    struct histogram sync; /* write and fdatasync of each log group */
+    uint64_t proposals;         /* entries that were handed to the log */
+    uint64_t commits;           /* entries that were applied */
+    struct stats_summary syncs; /* the durations of `sync` */
+    /* For a replica, an election lasts from its start or the loss of its leader until it knows a leader. */
+    uint64_t elections_begun;
+    uint64_t election_begin_ms;
+    struct stats_summary elections; /* those that have ended */
+    struct histogram sync;          /* write and fdatasync of each log group */
     /* on a leader: the time from appending a log entry until a majority has saved the entry */
     struct histogram commit;
     struct histogram apply; /* applying each group of committed entries */

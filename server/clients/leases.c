@@ -399,11 +399,19 @@ static bool expire(void *arg, struct session *session)
     struct replica *replica = arg;
     enum err err = propose_close(replica, session->id, session->epoch);
     if (err == ERR_OK) {
+        session->expired_term = replica->term;
+    }
+    return err == ERR_OK;
+}
+
+/* Call when the close of a session is applied. Only then is it certain that the client has not come back in time. */
+static void log_if_expired(const struct replica *replica, const struct session *session)
+{
+    if (session != NULL && session->expired_term == tree_applied_term(replica->tree)) {
         log_info("replica", "session_expired",
                  "session=%" PRIu64 " epoch=%" PRIu64 " timeout_ms=%u", session->id, session->epoch,
                  session->timeout_ms);
     }
-    return err == ERR_OK;
 }
 
 /* Begins the round of invariant 1 if a session may have expired. */
@@ -498,6 +506,7 @@ void leases_follow(struct replica *replica, const struct tree_result *result)
         replica->leases->backlog_term = 0; /* The backlog may close this session later. */
     }
     if (result->session_closed) {
+        log_if_expired(replica, session);
         sessions_remove(replica->sessions, result->session);
     }
     if (result->session_close &&

@@ -109,6 +109,7 @@ enum err sessions_set(struct sessions *sessions, uint64_t id, uint64_t epoch, ui
     session->renewed_ms = now_ms;
     session->confirmed_ms = now_ms;
     session->close_asked_ms = 0;
+    session->expired_term = 0;
     session->key = 0;
     session->has_lost_key = false;
     sessions->first_expiry_ms = MIN(sessions->first_expiry_ms, session->deadline_ms);

@@ -29,6 +29,7 @@ struct session {
     uint64_t left_term;      /* the leader of this term has told us left_ms; 0: none has */
     uint32_t left_ms;        /* the time that the session had left when that leader stepped down */
     uint64_t close_asked_ms; /* when the leader proposed the close; 0 if it has not */
+    uint64_t expired_term;   /* the term in which this replica proposed the expiry; 0: it has not */
     struct client *client;   /* the local client that is attached in this epoch, or NULL */
     /* The local client whose messages keep the session alive, or NULL. It is `client`, or one whose attach is not
      * applied yet. */

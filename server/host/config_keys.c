@@ -304,10 +304,21 @@ static const char *take_words(struct setting *setting)
 
 static const char *take_super_user(struct setting *setting)
 {
+    struct zk_super_users *users = setting->field;
     const char *value = setting->value;
     bool has_scheme = strncmp(value, "sasl:", 5) == 0 || strncmp(value, "x509:", 5) == 0;
 
-    return has_scheme && value[5] != '\0' ? take_text(setting) : "must be sasl:USER or x509:NAME";
+    if (!has_scheme || value[5] == '\0') {
+        return "must be sasl:USER or x509:NAME";
+    }
+    if (strlen(value) >= sizeof users->name[0]) {
+        return "is too long";
+    }
+    if (users->count == ZK_SUPER_USERS_MAX) {
+        return "too many superusers: name the others in ACLs";
+    }
+    memcpy(users->name[users->count++], value, strlen(value) + 1);
+    return NULL;
 }
 
 /* Checks that the ACL is valid, and stores it as text. The text is parsed again when the replica is created. */
@@ -368,7 +379,7 @@ const struct config_key config_keys[CONFIG_KEYS] = {
     {"zk_timeout_ms_max", take_number, FIELD(zookeeper.timeout_ms_max),
      .min = SESSION_TIMEOUT_MS_MIN, .max = SESSION_TIMEOUT_MS_MAX},
     {"zk_super_digest", take_text, FIELD(zookeeper.super_digest), .is_secret = true},
-    {"zk_super_user", take_super_user, FIELD(zookeeper.super_user)},
+    {"zk_super_user", take_super_user, FIELD(zookeeper.super_users), .is_repeated = true},
     {"zk_read_only", take_bool, FIELD(zookeeper.read_only)},
     {"zk_reconfig_enabled", take_bool, FIELD(zookeeper.reconfig_enabled)},
     {"zk_publish_addresses", take_publish, FIELD(zookeeper.publish_addresses)},

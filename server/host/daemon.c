@@ -303,6 +303,7 @@ static enum err open_replica(struct daemon *daemon)
         .lacks_store = daemon->data.lacks_store,
         .is_damaged = daemon->data.is_damaged,
         .hides_tree = !config->http_tree,
+        .requires_login = config->plain == PLAIN_LOGIN,
         .feature_level = config->feature_level,
         .file_bytes_max = config->file_bytes_max,
         .reap_ms = config->container_check_ms,

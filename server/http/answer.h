@@ -46,6 +46,9 @@ answer_fn answer_hosts;     /* hosts.c: the hosts and the unused keys */
 answer_fn answer_page;      /* page.c: the status page */
 answer_fn answer_script;    /* page.c: its script */
 
+/* True if answer_commands would list the connections, which takes long if there are thousands. */
+bool commands_is_slow(const struct question *question);
+
 /* Makes `json` the body of the answer, and releases `json`. Fails with ERR_MEMORY if memory runs out or `json` is
  * NULL. */
 enum err answer_json(struct answer *answer, json_t *json);

@@ -146,6 +146,66 @@ static void put_stats(struct replica *replica, json_t *to)
     json_decref(dirs);
 }
 
+/* ---- connections ---- */
+
+struct listing {
+    json_t *connections;
+    bool has_details;
+};
+
+static void add_connection(void *arg, const struct zk_connection *connection)
+{
+    struct listing *listing = arg;
+    json_t *json =
+        json_pack("{s:o, s:i, s:I, s:I, s:I}", "remote_socket_address",
+                  json_of_name(connection->address, strlen(connection->address)), "interest_ops",
+                  connection->is_read ? 1 : 0, "outstanding_requests",
+                  (json_int_t)connection->outstanding, "packets_received",
+                  (json_int_t)connection->received, "packets_sent", (json_int_t)connection->sent);
+
+    if (listing->has_details && connection->session != 0) {
+        (void)json_object_update_new(
+            json,
+            json_pack("{s:I, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "session_id",
+                      (json_int_t)connection->session, "last_operation", connection->last_operation,
+                      "established", (json_int_t)connection->established_ms, "session_timeout",
+                      (json_int_t)connection->timeout_ms, "last_cxid",
+                      (json_int_t)connection->last_xid, "last_zxid",
+                      (json_int_t)connection->last_zxid, "last_response_time",
+                      (json_int_t)connection->last_answered_ms, "last_latency",
+                      (json_int_t)connection->last_latency_ms, "min_latency",
+                      (json_int_t)connection->min_latency_ms, "avg_latency",
+                      (json_int_t)connection->average_latency_ms, "max_latency",
+                      (json_int_t)connection->max_latency_ms));
+    }
+    (void)json_array_append_new(listing->connections, json);
+}
+
+/* ZooKeeper lists the clients of its second, secure port apart. A replica has one port for all. */
+static void put_connections(struct replica *replica, json_t *to, bool has_details)
+{
+    struct listing listing = {.connections = json_array(), .has_details = has_details};
+
+    zk_connections(replica, add_connection, &listing);
+    (void)json_object_set_new(to, "connections", listing.connections);
+    (void)json_object_set_new(to, "secure_connections", json_array());
+}
+
+/* Returns NULL if the client port would give this caller the connections for `word`, or else the reason why not. */
+static const char *connections_refusal(const struct question *question, const char *word)
+{
+    if (!zk_word_is_allowed(question->replica, word)) {
+        return "Connections are not listed: add cons to zk_words";
+    }
+    if (question->replica->options.requires_login && !question->is_local) {
+        return "Connections are not listed for other hosts with plain = login: ask on the "
+               "replica's host";
+    }
+    return NULL;
+}
+
+/* ---- the ensemble and the watches ---- */
+
 static void put_voters(struct replica *replica, json_t *to)
 {
     const struct raft_members *members = members_now(replica);
@@ -186,11 +246,14 @@ static void put_watches(struct replica *replica, json_t *to)
 static const struct command {
     const char *name;
     const char *aliases[2];
-    bool always;      /* also answered before this replica serves */
+    bool always;      /* also answered while this replica does not serve */
     const char *word; /* the four-letter word that supplies the result; NULL: none */
     void (*put)(struct replica *replica, json_t *to); /* NULL: none */
+    /* The command lists the connections if this four-letter word is allowed. NULL: it lists none. */
+    const char *listing_word;
 } commands[] = {
     {"configuration", {"conf", "config"}, .word = "conf"},
+    {"connections", {"cons"}, .listing_word = "cons"},
     {"dirs", .word = "dirs"},
     {"environment", {"env", "envi"}, .always = true, .word = "envi"},
     {"is_read_only", {"isro"}, .put = put_read_only},
@@ -198,7 +261,7 @@ static const struct command {
     {"monitor", {"mntr"}, .word = "mntr"},
     {.name = "ruok"},
     {"server_stats", {"srvr"}, .put = put_stats},
-    {"stats", {"stat"}, .put = put_stats},
+    {"stats", {"stat"}, .put = put_stats, .listing_word = "stat"},
     {"voting_view", {"voting"}, .always = true, .put = put_voters},
     {"watch_summary", {"wchs"}, .put = put_watches},
 };
@@ -229,11 +292,46 @@ static enum err list_commands(struct answer *answer)
     return err;
 }
 
+/* Adds the result to `to`. Returns NULL, or the error. */
+static const char *run(const struct question *question, const struct command *command, json_t *to)
+{
+    if (!command->always && !zk_is_serving(question->replica)) {
+        return "This ZooKeeper instance is not currently serving requests";
+    }
+    if (command->word != NULL) {
+        add_word(question->replica, to, command->word);
+    } else if (command->put != NULL) {
+        command->put(question->replica, to);
+    }
+    if (command->listing_word == NULL) {
+        return NULL;
+    }
+    bool only_lists = command->put == NULL;
+    const char *refusal = connections_refusal(question, command->listing_word);
+    if (refusal == NULL) {
+        put_connections(question->replica, to, /* has_details */ only_lists);
+    }
+    return only_lists ? refusal : NULL;
+}
+
+static const char *name_of_command(const struct question *question)
+{
+    return question->rest + strspn(question->rest, "/");
+}
+
+bool commands_is_slow(const struct question *question)
+{
+    const struct command *command = find_command(name_of_command(question));
+
+    return command != NULL && command->listing_word != NULL &&
+           connections_refusal(question, command->listing_word) == NULL;
+}
+
 enum err answer_commands(const struct question *question, struct answer *answer)
 {
-    const char *name = question->rest + strspn(question->rest, "/");
+    const char *name = name_of_command(question);
     const struct command *command = find_command(name);
-    json_t *error = json_null();
+    json_t *error = NULL;
 
     if (*name == '\0') {
         return list_commands(answer);
@@ -241,12 +339,9 @@ enum err answer_commands(const struct question *question, struct answer *answer)
     json_t *json = json_object();
     if (command == NULL) {
         error = json_sprintf("Unknown command: %s", name);
-    } else if (!command->always && !question->replica->serving) {
-        error = json_string("This ZooKeeper instance is not currently serving requests");
-    } else if (command->word != NULL) {
-        add_word(question->replica, json, command->word);
-    } else if (command->put != NULL) {
-        command->put(question->replica, json);
+    } else {
+        const char *text = run(question, command, json);
+        error = text != NULL ? json_string(text) : json_null();
     }
     (void)json_object_set_new(json, "command", json_string(command != NULL ? command->name : name));
     (void)json_object_set_new(json, "error", error);

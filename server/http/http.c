@@ -153,11 +153,18 @@ static const char *rest_of(const struct page *page, const char *path)
     return path[len] == '\0' || (page->has_subpaths && path[len] == '/') ? path + len : NULL;
 }
 
-/* Probes and Prometheus use host names that the replica cannot know, such as that of a Kubernetes Service. */
+/* Probes and monitors use host names that the replica cannot know, such as that of a Kubernetes Service. */
 static bool has_any_host(const char *path)
 {
-    return strcmp(path, "/health") == 0 || strcmp(path, "/ready") == 0 ||
-           strcmp(path, "/metrics") == 0;
+    static const char *const paths[] = {
+        "/health", "/ready", "/metrics", "/commands/ruok", "/commands/monitor", "/commands/mntr"};
+
+    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+        if (strcmp(path, paths[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static enum err refuse(struct answer *answer, unsigned status, const char *why)
@@ -196,8 +203,10 @@ static enum err find_answer(struct http *http, struct question *question, const 
     for (size_t i = 0; i < sizeof(pages) / sizeof(pages[0]); i++) {
         question->rest = rest_of(&pages[i], path);
         if (question->rest != NULL) {
-            return pages[i].is_slow ? answer_slow_page(http, &pages[i], question, answer)
-                                    : pages[i].answer(question, answer);
+            bool is_slow = pages[i].is_slow ||
+                           (pages[i].answer == answer_commands && commands_is_slow(question));
+            return is_slow ? answer_slow_page(http, &pages[i], question, answer)
+                           : pages[i].answer(question, answer);
         }
     }
     return refuse(answer, MHD_HTTP_NOT_FOUND,

@@ -456,7 +456,7 @@ static bool take_subject(struct client_conn *conn)
 
 /* Called when both sides have proved that they have a key, or when the client has presented a certificate. The permissions
  * of a key replace the credentials that the kernel reported. A certificate keeps those credentials and only adds its
- * subject. With `plain = login`, the client may also have presented neither. */
+ * subject. With `plain = login` or `everywhere`, the client may also have presented neither. */
 static void on_secured(void *arg, const char *key_name)
 {
     struct client_conn *conn = arg;
@@ -470,8 +470,8 @@ static void on_secured(void *arg, const char *key_name)
         refuse(conn, err_text(ERR_KEY_REMOVED));
     } else if (conn->client != NULL) {
         conn->is_refused = false;
-        conn->origin.must_log_in =
-            conn->tls.accepts_anonymous && key_name[0] == '\0' && conn->origin.subject[0] == '\0';
+        conn->origin.must_log_in = conn->conns->plain == PLAIN_LOGIN && key_name[0] == '\0' &&
+                                   conn->origin.subject[0] == '\0';
         conn->client->origin = conn->origin;
     }
 }
@@ -505,7 +505,7 @@ void client_conns_accept(void *arg, int fd)
                                     .find_next = find_next_secret,
                                     .arg = conn,
                                     .certificates = conns->certificates,
-                                    .accepts_anonymous = conns->plain == PLAIN_LOGIN};
+                                    .accepts_anonymous = conns->plain != PLAIN_LOOPBACK};
     stream_offer_tls(conn->stream, &conn->tls);
     stream_limit_kernel_queue(conn->stream, KERNEL_QUEUE_BYTES);
     if (!find_origin(conn)) {

@@ -79,6 +79,34 @@ enum err zk_piece(struct replica *replica, struct client *client, const struct z
 enum err zk_word(struct replica *replica, struct client *client, const uint8_t name[static 4]);
 /* True if the word is answered without a required login. Such a word shows no path and no client, and changes nothing. */
 bool zk_word_is_public(const uint8_t name[static 4]);
+/* True if the configuration allows the word. */
+bool zk_word_is_allowed(const struct replica *replica, const char *name);
+/* False if monitors must be told that this replica is "not currently serving requests". */
+bool zk_is_serving(const struct replica *replica);
+
+/* A connection of a ZooKeeper client, as monitors see it. Times are in ms. */
+struct zk_connection {
+    const char *address;
+    bool is_read; /* the replica is reading from the connection */
+    uint64_t outstanding;
+    uint64_t received; /* packets */
+    uint64_t sent;
+    uint64_t session; /* 0: none, and the fields below mean nothing */
+    uint32_t timeout_ms;
+    int64_t established_ms; /* since 1970 */
+    const char *last_operation;
+    int64_t last_xid; /* -1: none yet */
+    uint64_t last_zxid;
+    uint64_t last_answered_ms; /* monotonic */
+    uint64_t last_latency_ms;
+    uint64_t min_latency_ms;
+    uint64_t average_latency_ms;
+    uint64_t max_latency_ms;
+};
+
+/* Calls each() for every connection of a ZooKeeper client. */
+void zk_connections(const struct replica *replica,
+                    void (*each)(void *arg, const struct zk_connection *connection), void *arg);
 /* Appends the answer to a four-letter word, even if the configuration does not allow the word. Omits the "report" (the
  * lines per connection, session or watch), because it can take several iterations. So `stat` yields only its heading. Fails
  * with ERR_NO_NODE if the word is unknown or if its whole answer is a report. */

@@ -153,9 +153,14 @@ static bool is_super(const struct zk_options *options, const char *scheme, const
 {
     size_t scheme_len = strlen(scheme);
 
-    return strncmp(options->super_user, scheme, scheme_len) == 0 &&
-           options->super_user[scheme_len] == ':' &&
-           strcmp(options->super_user + scheme_len + 1, user) == 0;
+    for (size_t i = 0; i < options->super_users.count; i++) {
+        const char *name = options->super_users.name[i];
+        if (strncmp(name, scheme, scheme_len) == 0 && name[scheme_len] == ':' &&
+            strcmp(name + scheme_len + 1, user) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 enum err zk_auth_add_user(const struct zk_options *options, struct zk_client *zk,

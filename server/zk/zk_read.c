@@ -341,23 +341,28 @@ enum watch_list {
 };
 
 /* Returns the event that a watch has missed since the client's `zxid`, or 0 if there is none. If a rename has moved a
- * node to the path since then, both its data and its children count as changed. */
+ * node to the path since then, both its data and its children count as changed. Sets *out_is_hidden if the client may
+ * not read the node. As with any other event, that ends the watch, but the client is not told. */
 static enum zk_event missed(const struct reading *reading, const struct jute_bytes *path,
-                            enum watch_list list, uint64_t zxid)
+                            enum watch_list list, uint64_t zxid, bool *out_is_hidden)
 {
     struct tree *tree = reading->replica->tree;
     struct tree_address at = zk_address_of(path);
     struct node_attr attr;
     struct tree_identity who = zk_identity(zk_of(reading->client));
     uint64_t moved = 0;
-    bool is_there = tree_lookup_moved(tree, &at, &who, &attr, &moved) == ERR_OK;
+    enum err err = tree_lookup_moved(tree, &at, &who, &attr, &moved);
     bool is_other = tree_zookeeper_zxid(tree, moved) > zxid;
 
-    if (list == LIST_EXIST) {
-        return is_there ? ZK_NODE_CREATED : 0;
+    if (err == ERR_ACCESS) {
+        return 0; /* A closed directory does not tell whether the node is gone. */
     }
-    if (!is_there) {
-        return ZK_NODE_DELETED;
+    if (err != ERR_OK) {
+        return list == LIST_EXIST ? 0 : ZK_NODE_DELETED;
+    }
+    *out_is_hidden = zk_check_acl(reading->replica, reading->client, &attr, ACL_READ) != ERR_OK;
+    if (list == LIST_EXIST) {
+        return ZK_NODE_CREATED;
     }
     if (list == LIST_DATA) {
         return is_other || tree_zookeeper_zxid(tree, attr.mzxid) > zxid ? ZK_NODE_DATA_CHANGED : 0;
@@ -375,12 +380,17 @@ static enum err set_watch(struct reading *reading, const struct jute_bytes *path
         [LIST_PERSISTENT] = WATCH_DATA_PERSISTENT | WATCH_CHILD_PERSISTENT,
         [LIST_RECURSIVE] = WATCH_DATA_RECURSIVE | WATCH_CHILD_RECURSIVE,
     };
-    enum zk_event event = list < LIST_PERSISTENT ? missed(reading, path, list, zxid) : 0;
+    bool is_hidden = false;
+    enum zk_event event =
+        list < LIST_PERSISTENT ? missed(reading, path, list, zxid, &is_hidden) : 0;
 
     if (event == 0) {
         return zk_watch_restore(reading->replica, reading->client, path, bits[list]);
     }
-    zk_event_send(reading->replica, reading->client, event, ZK_ZXID_UNKNOWN, path->data, path->len);
+    if (!is_hidden) {
+        zk_event_send(reading->replica, reading->client, event, ZK_ZXID_UNKNOWN, path->data,
+                      path->len);
+    }
     return ERR_OK;
 }
 

@@ -71,20 +71,54 @@ static const struct zk_client *next_connection(struct zk_report *report)
 
 /* ---- stat, cons ---- */
 
-static void put_details(const struct zk_client *zk, struct zk_text *out)
+static struct zk_connection describe(const struct zk_client *zk)
 {
-    const struct zk_last *last = &zk->last;
     const struct zk_latency *latency = &zk->counts.latency;
 
-    ZK_PRINT(out, ",sid=0x%" PRIx64 ",lop=%s,est=%" PRId64 ",to=%" PRIu32, zk->client->session,
-             zk_type_name(last->type), zk->connected_ns / 1000000, zk->timeout_ms);
-    if (last->xid >= 0) {
-        ZK_PRINT(out, ",lcxid=0x%" PRIx64, (uint64_t)last->xid);
+    return (struct zk_connection){
+        .address = zk->client->origin.address,
+        .is_read = zk->has_connect_request && !zk->client->was_full,
+        .outstanding = zk->client->waiting,
+        .received = zk->counts.received,
+        .sent = zk->counts.sent,
+        .session = zk->client->session,
+        .timeout_ms = zk->timeout_ms,
+        .established_ms = zk->connected_ns / 1000000,
+        .last_operation = zk_type_name(zk->last.type),
+        .last_xid = zk->last.xid,
+        .last_zxid = zk->last.zxid,
+        .last_answered_ms = zk->last.answered_ms,
+        .last_latency_ms = zk->last.latency_ms,
+        .min_latency_ms = latency->min,
+        .average_latency_ms = latency->count == 0 ? 0 : latency->total / latency->count,
+        .max_latency_ms = latency->max,
+    };
+}
+
+void zk_connections(const struct replica *replica,
+                    void (*each)(void *arg, const struct zk_connection *connection), void *arg)
+{
+    const struct zk_client *zk = NULL;
+
+    LIST_FOREACH(zk, &replica->zk->clients, link)
+    {
+        const struct zk_connection connection = describe(zk);
+        each(arg, &connection);
     }
-    ZK_PRINT(out, ",lzxid=0x%" PRIx64 ",lresp=%" PRIu64 ",llat=%" PRIu64, last->zxid,
-             last->answered_ms, last->latency_ms);
-    ZK_PRINT(out, ",minlat=%" PRIu64 ",avglat=%" PRIu64 ",maxlat=%" PRIu64, latency->min,
-             latency->count == 0 ? 0 : latency->total / latency->count, latency->max);
+}
+
+static void put_details(const struct zk_connection *connection, struct zk_text *out)
+{
+    ZK_PRINT(out, ",sid=0x%" PRIx64 ",lop=%s,est=%" PRId64 ",to=%" PRIu32, connection->session,
+             connection->last_operation, connection->established_ms, connection->timeout_ms);
+    if (connection->last_xid >= 0) {
+        ZK_PRINT(out, ",lcxid=0x%" PRIx64, (uint64_t)connection->last_xid);
+    }
+    ZK_PRINT(out, ",lzxid=0x%" PRIx64 ",lresp=%" PRIu64 ",llat=%" PRIu64, connection->last_zxid,
+             connection->last_answered_ms, connection->last_latency_ms);
+    ZK_PRINT(out, ",minlat=%" PRIu64 ",avglat=%" PRIu64 ",maxlat=%" PRIu64,
+             connection->min_latency_ms, connection->average_latency_ms,
+             connection->max_latency_ms);
 }
 
 /* Writes the line for the next connection. Like all step functions, returns false if there is nothing left to write. */
@@ -95,12 +129,12 @@ static bool step_connections(struct zk_report *report)
     if (zk == NULL) {
         return false;
     }
-    /* The number in brackets is 1 if the server is reading from the connection. */
-    ZK_PRINT(&report->out, " /%s[%d](queued=%zu,recved=%" PRIu64 ",sent=%" PRIu64,
-             zk->client->origin.address, zk->has_connect_request && !zk->client->was_full ? 1 : 0,
-             zk->client->waiting, zk->counts.received, zk->counts.sent);
-    if (report->kind == REPORT_CONS && zk->client->session != 0) {
-        put_details(zk, &report->out);
+    const struct zk_connection connection = describe(zk);
+    ZK_PRINT(&report->out, " /%s[%d](queued=%" PRIu64 ",recved=%" PRIu64 ",sent=%" PRIu64,
+             connection.address, connection.is_read ? 1 : 0, connection.outstanding,
+             connection.received, connection.sent);
+    if (report->kind == REPORT_CONS && connection.session != 0) {
+        put_details(&connection, &report->out);
     }
     ZK_PRINT(&report->out, ")\n");
     return true;

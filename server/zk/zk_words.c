@@ -42,11 +42,13 @@ static struct replica_host host_of(const struct replica *replica)
 
 /* ---- state of the replica ---- */
 
-/* True if the replica serves clients. As in ZooKeeper, a replica without a leader serves only in read-only mode.
+/* As in ZooKeeper, a replica without a leader serves only in read-only mode.
  * Monitoring tools rely on that. */
-static bool is_serving(const struct replica *replica)
+bool zk_is_serving(const struct replica *replica)
 {
-    if (tree_unfinished_import(replica->tree) != NULL) {
+    /* A new ensemble raises its feature level only after its first election, and opens no session before that. */
+    if (tree_feature_level(replica->tree) < FEATURE_ZOOKEEPER ||
+        tree_unfinished_import(replica->tree) != NULL) {
         return false;
     }
     return replica_shown_leader(replica) != 0 || replica->zk->serves_read_only;
@@ -87,13 +89,12 @@ static size_t count_outstanding(const struct replica *replica)
 
 /* ---- srvr, stat ---- */
 
-/* Writes the average latency in ZooKeeper's format: one to four decimal places. */
-static void put_average(struct zk_text *out, const struct zk_latency *latency)
+/* Writes an average in ZooKeeper's format: one to four decimal places. */
+static void put_average(struct zk_text *out, double total, uint64_t count)
 {
     struct buffer *text = out->buffer;
 
-    ZK_PRINT(out, "%.4f",
-             latency->count == 0 ? 0 : (double)latency->total / (double)latency->count);
+    ZK_PRINT(out, "%.4f", count == 0 ? 0 : total / (double)count);
     while (out->err == ERR_OK && text->data[text->len - 1] == '0' &&
            text->data[text->len - 2] != '.') {
         text->len--;
@@ -107,7 +108,7 @@ void zk_put_server(struct replica *replica, struct zk_text *out)
     bool leads_others = !is_alone(replica) && replica->leader == replica->identity.id;
 
     ZK_PRINT(out, "Latency min/avg/max: %" PRIu64 "/", counts->latency.min);
-    put_average(out, &counts->latency);
+    put_average(out, (double)counts->latency.total, counts->latency.count);
     ZK_PRINT(out, "/%" PRIu64 "\n", counts->latency.max);
     ZK_PRINT(out, "Received: %" PRIu64 "\nSent: %" PRIu64 "\n", counts->received, counts->sent);
     ZK_PRINT(out, "Connections: %zu\n", replica->zk->client_count);
@@ -197,7 +198,7 @@ static void put_counters(struct replica *replica, struct zk_text *out)
     struct replica_host host = host_of(replica);
 
     ZK_PRINT(out, "zk_avg_latency\t");
-    put_average(out, &zk->counts.latency);
+    put_average(out, (double)zk->counts.latency.total, zk->counts.latency.count);
     ZK_PRINT(out, "\n");
     put_row(out, "max_latency", zk->counts.latency.max);
     put_row(out, "min_latency", zk->counts.latency.min);
@@ -217,17 +218,38 @@ static void put_counters(struct replica *replica, struct zk_text *out)
     put_row(out, "response_bytes", zk->sent_bytes);
 }
 
+/* Writes the five keys of one of ZooKeeper's summaries, in ms. */
+static void put_summary(struct zk_text *out, const char *name, const struct stats_summary *summary)
+{
+    ZK_PRINT(out, "zk_avg_%s\t", name);
+    put_average(out, (double)summary->total_us / 1000, summary->count);
+    ZK_PRINT(out, "\nzk_min_%s\t%" PRIu64 "\n", name, summary->min_us / 1000);
+    ZK_PRINT(out, "zk_max_%s\t%" PRIu64 "\n", name, summary->max_us / 1000);
+    ZK_PRINT(out, "zk_cnt_%s\t%" PRIu64 "\n", name, summary->count);
+    ZK_PRINT(out, "zk_sum_%s\t%" PRIu64 "\n", name, summary->total_us / 1000);
+}
+
+static void put_consensus(const struct stats *stats, struct zk_text *out)
+{
+    put_row(out, "proposal_count", stats->proposals);
+    put_row(out, "commit_count", stats->commits);
+    put_summary(out, "fsynctime", &stats->syncs);
+    put_row(out, "looking_count", stats->elections_begun);
+    put_summary(out, "election_time", &stats->elections);
+}
+
 static void word_mntr(struct replica *replica, struct zk_text *out)
 {
     bool leads = replica->leader == replica->identity.id;
     const char *following = strcmp(mode_name(replica), "observer") == 0 ? "observing" : "following";
 
     ZK_PRINT(out, "zk_version\t%s\nzk_server_state\t%s\n", VERSION, mode_name(replica));
-    if (!is_alone(replica)) {
+    if (!is_alone(replica) && !replica->zk->serves_read_only) {
         ZK_PRINT(out, "zk_peer_state\t%s - broadcast\n", leads ? "leading" : following);
     }
     put_counters(replica, out);
     put_tree(replica, out);
+    put_consensus(&replica->stats, out);
     if (leads && !is_alone(replica)) {
         put_followers(replica, out);
         put_sizes(out, &replica->zk->proposals, "proposal_size");
@@ -317,7 +339,7 @@ static void word_isro(struct replica *replica, struct zk_text *out)
 {
     const char *how = replica->zk->serves_read_only ? "ro" : "rw";
 
-    ZK_PRINT(out, "%s", is_serving(replica) ? how : "null");
+    ZK_PRINT(out, "%s", zk_is_serving(replica) ? how : "null");
 }
 
 static void word_wchs(struct replica *replica, struct zk_text *out)
@@ -419,6 +441,11 @@ bool zk_word_is_public(const uint8_t name[static 4])
     return word != NULL && word->is_public;
 }
 
+bool zk_word_is_allowed(const struct replica *replica, const char *name)
+{
+    return is_allowed(&replica->zk->options, name);
+}
+
 enum err zk_word_text(struct replica *replica, const char *name, struct buffer *out)
 {
     const struct word *word = strlen(name) == 4 ? find_word((const uint8_t *)name) : NULL;
@@ -456,7 +483,7 @@ enum err zk_word(struct replica *replica, struct client *client, const uint8_t n
     if ((word->answer == NULL && word->report == REPORT_NONE) ||
         !is_allowed(&replica->zk->options, word->name)) {
         ZK_PRINT(&out, "%s is not executed because it is not in the whitelist.\n", word->name);
-    } else if (!is_serving(replica) && !word->always) {
+    } else if (!zk_is_serving(replica) && !word->always) {
         ZK_PRINT(&out, NOT_SERVING);
     } else {
         report = word->report;

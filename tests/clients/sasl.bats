@@ -21,7 +21,7 @@ by_password() { login org.apache.zookeeper.server.auth.DigestLoginModule "userna
 
 @test "a user with a password owns the nodes that it creates" {
     (umask 077 && printf 'bob = "bob'\''s #secret"\r\nalice = other\r\n' >"$T/users")
-    start_with 1 "zk_sasl_users = $T/users" "zk_super_user = sasl:alice"
+    start_with 1 "zk_sasl_users = $T/users" "zk_super_user = sasl:first" "zk_super_user = sasl:alice" "zk_super_user = x509:CN=last"
     by_password bob "bob's #secret" whoami 'create /mine m auth::cdrwa' 'create /hers h sasl:alice:cdrwa' 'get /hers' \
         'get /mine'
     says "sasl: bob" "Created /mine" "Insufficient permission : /hers"

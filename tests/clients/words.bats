@@ -68,6 +68,27 @@ STEADY=('election_min_ms = 1500' 'election_max_ms = 3000')
     wait_for 20 both_follow
 }
 
+@test "the HTTP port lists the connections if zk_words allows that" {
+    http=127.0.0.1:$(free_ports 1)
+    start_with 1 'zk_words = cons,stat'
+    restart_with "s/^http = .*/http = $http/"
+    zk "
+import json, urllib.request
+ask = lambda name: json.load(urllib.request.urlopen('http://$http/commands/' + name))
+zk.exists('/')
+answer = ask('connections')
+[own] = [each for each in answer['connections'] if each.get('session_id') == zk.client_id[0]]
+assert own['remote_socket_address'].startswith('127.0.0.1:') and own['packets_received'] >= 2 and 'max_latency' in own, own
+assert answer['secure_connections'] == [] and answer['error'] is None
+assert own['remote_socket_address'] in [each['remote_socket_address'] for each in ask('stats')['connections']]
+assert 'connections' not in ask('server_stats')"
+}
+
+@test "a replica that cannot open sessions yet says that it does not serve" {
+    start_with 1 'feature_level = 3'
+    [ "$(four_letters "$(address 1)" srvr)" = 'This ZooKeeper instance is not currently serving requests' ]
+}
+
 @test "only srvr is answered unless the configuration says more" {
     start_with 1
     four_letters "$(address 1)" srvr | grep '^Mode: standalone$'

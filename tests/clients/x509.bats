@@ -34,6 +34,15 @@ denied(zk.get, "/mine")'
     says "x509: CN=web1" "secret text"
 }
 
+@test "TLS needs no client certificate only with plain = everywhere" {
+    start
+    anonymous() { timeout 20 openssl s_client -quiet -connect "$(address 1)" -CAfile ca.pem <<<srvr | grep -q '^Mode:'; }
+    run ! anonymous
+    restart_with '1i plain = everywhere'
+    wait_for 10 anonymous
+    zk 'support.kazoo(address.replace("127.0.0.1", "localhost"), use_ssl=True, ca="ca.pem").create("/anonymous")'
+}
+
 # ZooKeeper's C client, built with OpenSSL, ignores data that follows an answer in the same TLS record.
 @test "each answer has a TLS record of its own" {
     start

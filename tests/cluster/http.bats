@@ -39,9 +39,13 @@ shows() { get 1 "$1" && is_true "${@:2}" "$T/body"; }
     wait_for 10 responds '503 *no leader*' /ready
     fails 1 '*none: *there is no leader*' ctl 1 --timeout 5 status
     responds '200 *' /health
+    for command in ruok monitor stats; do
+        shows "/commands/$command" '(.error | contains("not currently serving")) and (has("peer_state") | not)'
+    done
     start_replica 2
     start_replica 3
     wait_for 20 responds '200 *' /ready
+    wait_for 20 shows /commands/monitor '.looking_count >= 2 and .cnt_election_time == .looking_count and .max_election_time > 0'
 }
 
 # bats test_tags=large
@@ -111,6 +115,17 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     shows /commands/conf ".client_port == ${CLIENT_PORTS[1]}"
     shows /commands/voting_view '.current_config | keys == ["1", "2", "3"]'
     shows /commands/dump '.error == "Unknown command: dump"'
+    shows /commands/connections '(.error | contains("zk_words")) and (has("connections") | not)'
+    shows /commands/stats '.error == null and (has("connections") | not)'
+}
+
+@test "the counts of commits and syncs grow with writes" {
+    get 1 /commands/monitor
+    before=$BODY
+    ctl 1 create /counted
+    shows /commands/monitor '.commit_count > $old.commit_count and .proposal_count > $old.proposal_count
+        and .cnt_fsynctime > $old.cnt_fsynctime and .min_fsynctime <= .avg_fsynctime and .avg_fsynctime < .max_fsynctime + 1' \
+        --argjson old "$before"
 }
 
 @test "the HTTP port hides nodes and data that are not accessible to all users" {
@@ -166,12 +181,13 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
 @test "requests for a foreign host name and requests that would change something are refused" {
     responds '421 *http = NAME:PORT*' /status -H 'Host: evil.example'
     responds '421 *' '/tree?path=/' -H 'Host: evil.example'
+    responds '421 *' /commands/connections -H 'Host: evil.example'
     responds '405 *' /status -X POST -d x
     responds '404 *' /nosuch
 }
 
 @test "probes and metrics answer by any host name" {
-    for page in /health /ready /metrics; do
+    for page in /health /ready /metrics /commands/{ruok,monitor,mntr}; do
         responds '200 *' "$page" -H 'Host: quorumfs.quorumfs.svc:8080'
     done
 }

@@ -301,6 +301,22 @@ TEST_F(the_leader_removes_a_node_whose_time_to_live_has_passed)
     assert_ok(look_up(conn, "/u"));
 }
 
+TEST_REPLICA(a_node_outlives_its_time_to_live_by_at_most_one_interval,
+             .feature_level = FEATURE_LEVEL_MAX, .reap_ms = 2000)
+{
+    struct client_conn *conn = conn_with_session(&admin_origin);
+
+    /* Each round begins at another point of the interval. */
+    for (unsigned round = 0; round < 8; round++) {
+        wait_alive(conn, round, 100);
+        MKDIR(conn, "/t", .ttl_ms = 300);
+        wait_alive(conn, 3, 100);
+        assert_ok(look_up(conn, "/t"));
+        wait_alive(conn, 20, 100);
+        assert_int_equal(look_up(conn, "/t"), ERR_NO_NODE);
+    }
+}
+
 TEST_F(the_log_does_not_grow_while_no_node_expires)
 {
     struct client_conn *conn = conn_with_session(&admin_origin);

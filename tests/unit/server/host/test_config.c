@@ -151,7 +151,7 @@ TEST_F(every_key_is_read)
                 "election_max_ms = 31\nfeature_level = 1\nfile_bytes_max = "
                 "32M\ncontainer_check_ms = 7\nzk_reconfig_enabled = true\n"
                 "zk_default_acl = world:anyone:r,ip:10.0.0.0/8:cdrwa\n"
-                "zk_enforce_quota = true\nzk_super_user = x509:CN=a:b\n"
+                "zk_enforce_quota = true\nzk_super_user = x509:CN=a:b\nzk_super_user = sasl:c\n"
                 "zk_read_only = true\njute_maxbuffer = 16M\n[members]\n3 = "
                 "c.example\n1 = [fd00::1]:1\n"
                 "2 = b.example:2\n");
@@ -182,7 +182,9 @@ TEST_F(every_key_is_read)
     assert_true(config.zookeeper.enforce_quota);
     assert_true(config.zookeeper.read_only);
     assert_int_equal(config.zookeeper.packet_bytes_max, 16 * MIB);
-    assert_string_equal(config.zookeeper.super_user, "x509:CN=a:b");
+    assert_int_equal(config.zookeeper.super_users.count, 2);
+    assert_string_equal(config.zookeeper.super_users.name[0], "x509:CN=a:b");
+    assert_string_equal(config.zookeeper.super_users.name[1], "sasl:c");
     assert_string_equal(config.zookeeper.default_acl, "world:anyone:r,ip:10.0.0.0/8:cdrwa");
 }
 

@@ -156,6 +156,26 @@ TEST_F(a_client_that_was_away_does_not_miss_a_rename)
     assert_int_equal(missed(conn, newest_zxid(conn), "/c/f", false), NONE);
 }
 
+TEST_F(a_client_that_was_away_hears_nothing_of_nodes_that_it_may_not_read)
+{
+    struct client_conn *mount = conn_with_session(&admin_origin);
+    struct client_conn *conn = asker_new();
+    uint64_t before = newest_zxid(conn);
+
+    assert_ok(
+        conn_ask(mount, REQUEST_CREATE(AT("/open"), .kind = WIRE__KIND__KIND_FILE, .mode = 0644)));
+    assert_ok(conn_ask(mount,
+                       REQUEST_CREATE(AT("/secret"), .kind = WIRE__KIND__KIND_FILE, .mode = 0600)));
+    assert_ok(
+        conn_ask(mount, REQUEST_CREATE(AT("/closed"), .kind = WIRE__KIND__KIND_DIR, .mode = 0700)));
+    assert_ok(conn_ask(
+        mount, REQUEST_CREATE(AT("/closed/f"), .kind = WIRE__KIND__KIND_FILE, .mode = 0644)));
+    assert_int_equal(missed(conn, before, "/open", /* children */ false), DATA_CHANGED);
+    assert_int_equal(missed(conn, before, "/secret", false), NONE);
+    assert_int_equal(missed(conn, before, "/closed", true), NONE);
+    assert_int_equal(missed(conn, before, "/closed/f", false), NONE);
+}
+
 /* ---- reports ---- */
 
 /* The client watches `count` paths that do not exist, numbered from `first`. Returns the client. */
