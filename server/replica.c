@@ -692,6 +692,7 @@ static uint64_t run_steps(struct replica *replica)
         more = zk_iteration(replica) || more;
         more = feeds_iteration(replica) || more;
     }
+    deadline = least(deadline, zk_deadline_ms(replica));
     deadline = least(deadline, feeds_deadline_ms(replica));
     deadline = least(deadline, announce_leaderless(replica));
     more = more || proposals_any_new(replica->proposals) ||

@@ -456,6 +456,16 @@ void raft_status(const struct raft *raft, struct raft_status *out)
     }
 }
 
+uint64_t raft_announced_index(const struct raft *raft)
+{
+    const struct raft_log *log = &raft->log;
+
+    if (log->durable_index < log->last_index) {
+        return MAX(log->commit_index, raft->leader_durable);
+    }
+    return MAX(log->commit_index, MIN(raft->leader_durable, raft->verified));
+}
+
 const struct raft_members *raft_members(const struct raft *raft)
 {
     return &raft->members;

@@ -296,6 +296,10 @@ struct raft_status {
 };
 
 void raft_status(const struct raft *raft, struct raft_status *out);
+/* The last received entry that is committed, or that the leader has announced as saved. Another replica may already have
+ * told a client of such an entry. While this replica is saving, announced entries count before they are received too,
+ * because the leader holds entries back from a replica with many unsaved ones. */
+uint64_t raft_announced_index(const struct raft *raft);
 const struct raft_members *raft_members(const struct raft *raft);
 /* The newest members that are known to be committed, and the index of their entry. */
 const struct raft_members *raft_members_committed(const struct raft *raft, uint64_t *out_index);

@@ -281,6 +281,15 @@ static bool is_behind(const struct raft *raft, struct raft_progress *peer)
            (commits && peer->durable_sent < raft->log.durable_index);
 }
 
+/* True if the peer has not heard of a commit, because it has not saved the entry yet. Its reads wait only for the entries
+ * that it knows of (raft_announced_index). */
+static bool lacks_announcement(const struct raft *raft, const struct raft_progress *peer)
+{
+    uint64_t index = MIN(raft->log.commit_index, raft->log.durable_index);
+
+    return MAX(peer->commit_sent, peer->durable_sent) < index;
+}
+
 static void replicate(struct raft *raft, struct raft_progress *peer)
 {
     if (peer->state == RAFT_SNAPSHOT) {
@@ -298,7 +307,7 @@ static void replicate(struct raft *raft, struct raft_progress *peer)
             break;
         }
     }
-    if (is_behind(raft, peer)) {
+    if (is_behind(raft, peer) || lacks_announcement(raft, peer)) {
         send_heartbeat(raft, peer, 0 /* no round */);
     }
 }

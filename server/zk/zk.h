@@ -131,6 +131,8 @@ void zk_proposed(struct zk *zk, size_t bytes);
 /* Call once an iteration. Disconnects clients that have had no leader for too long. Also continues answers that are
  * being built or are waiting for send buffer space. Returns true if more work is ready. */
 bool zk_iteration(struct replica *replica);
+/* The time at which zk_iteration must run again, or UINT64_MAX. */
+uint64_t zk_deadline_ms(const struct replica *replica);
 
 /* True while the replica must not apply log entries. This pause lets a read of large data finish. Such a read restarts
  * whenever the data changes, so without the pause it might never end. The pause lasts a few iterations. */

@@ -11,12 +11,17 @@
  *      queue.
  *   3. A call in zk->calls is counted in client->waiting, with its bytes.
  *   4. Commands are numbered from 1, without gaps, in each epoch of the session.
+ *   5. A read waits for the entries that this replica knew to be committed, or saved by the leader, when the read arrived
+ *      (docs/reference/zookeeper.md, "Slow disks"). Such a read is not quick, because it cannot run right after the
+ *      command before it.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
 #include "common/base/plant.h"
+#include "server/ensemble/space.h"
+#include "server/ensemble/upkeep.h"
 #include "server/tree/nodes/cached.h"
 #include "server/zk/zk_internal.h"
 
@@ -178,6 +183,40 @@ static bool would_outlast_session(const struct replica *replica, struct client *
     return session != NULL && replica->now_ms - session->confirmed_ms > session->timeout_ms / 4;
 }
 
+/* Returns the entry that a read which arrives now must wait for, or 0. */
+static uint64_t index_for_read(const struct replica *replica)
+{
+    uint64_t index = replica->raft != NULL ? raft_announced_index(replica->raft) : 0;
+
+    return PLANT(OLD_READS, 0, index > replica->applied_index ? index : 0);
+}
+
+/* The time at which a read stops waiting for entries. The client's pings are queued behind the read. It sends one after a
+ * third of its timeout, and leaves after two thirds without an answer. */
+static uint64_t entries_due_ms(const struct client *client, const struct zk_call *call)
+{
+    return call->arrived_ms + zk_of(client)->timeout_ms / PLANT(READ_OUTWAITS_PINGS, 1, 4);
+}
+
+/* True if the read still waits for entries (invariant 5). Without a leader or on a full disk they may never be applied. */
+static bool awaits_entries(const struct replica *replica, const struct client *client,
+                           const struct zk_call *call)
+{
+    struct raft_status raft;
+
+    if (replica->applied_index >= call->needs_index ||
+        replica->now_ms >= entries_due_ms(client, call) || replica_reached_leader(replica) == 0 ||
+        upkeep_is_low(replica, replica->identity.id) || space_is_exhausted(replica)) {
+        return false;
+    }
+    if (replica->term == call->needs_term) {
+        return true;
+    }
+    /* A new leader may have cut the log. */
+    replica_raft_status(replica, &raft);
+    return replica->applied_index < raft.last_index;
+}
+
 /* True if the read can run now. A read waits while its client has many unread answers. A read also waits until its rows
  * are in memory. In addition, a large read waits while many clients are requesting large answers. */
 static bool can_read_now(struct replica *replica, struct client *client, int32_t type,
@@ -212,9 +251,10 @@ static void set_stalled(struct zk *all, struct zk_client *zk, bool is_stalled)
 static void classify_read(struct replica *replica, struct client *client, struct zk_call *header,
                           const uint8_t *body, size_t len)
 {
-    size_t bytes = is_cached(replica, header->type, body, len)
-                       ? zk_answer_bytes(replica, client, header->type, body, len)
-                       : SIZE_MAX;
+    size_t bytes =
+        !awaits_entries(replica, client, header) && is_cached(replica, header->type, body, len)
+            ? zk_answer_bytes(replica, client, header->type, body, len)
+            : SIZE_MAX;
 
     header->is_quick = bytes <= QUICK_BYTES_MAX - zk_of(client)->quick_bytes;
     header->quick_bytes = header->is_quick ? bytes : 0;
@@ -229,12 +269,26 @@ static void defer_writes(struct zk_client *zk, struct zk_call *call)
     zk->barrier = call;
 }
 
+/* True if the read at the head of the queue cannot run yet. */
+static bool must_stall(struct replica *replica, struct client *client, const struct zk_call *call)
+{
+    uint64_t *due_ms = &replica->zk->stalled_due_ms;
+
+    if (!awaits_entries(replica, client, call)) {
+        return !can_read_now(replica, client, call->type, call->body, call->len);
+    }
+    if (*due_ms == 0 || entries_due_ms(client, call) < *due_ms) {
+        *due_ms = entries_due_ms(client, call);
+    }
+    return true;
+}
+
 /* Runs the read at the head of the queue. Returns false if it is not answered yet. */
 static bool read_first(struct replica *replica, struct client *client, struct zk_call *call)
 {
     struct zk_client *zk = zk_of(client);
 
-    if (zk->proposed == 0 && !can_read_now(replica, client, call->type, call->body, call->len)) {
+    if (zk->proposed == 0 && must_stall(replica, client, call)) {
         defer_writes(zk, call);
         set_stalled(replica->zk, zk, true);
         return false;
@@ -510,6 +564,8 @@ enum err zk_take_ordered(struct replica *replica, struct client *client, struct 
     client->is_closing = client->is_closing || header->type == ZK_CLOSE_SESSION;
     if (is_read && header->type != ZK_PING) {
         header->begin_us = replica_read_begins(replica);
+        header->needs_index = index_for_read(replica);
+        header->needs_term = replica->term;
         client->reads++;
     }
     if (may_change && zk_category_of(header->type) == ZK_IS_WRITE &&
@@ -522,7 +578,8 @@ enum err zk_take_ordered(struct replica *replica, struct client *client, struct 
     if (header->continues && !is_read) {
         return ERR_OK; /* The request is refused when its last packet arrives. */
     }
-    if (is_first && is_read && can_read_now(replica, client, header->type, body, len) &&
+    if (is_first && is_read && !awaits_entries(replica, client, header) &&
+        can_read_now(replica, client, header->type, body, len) &&
         read_now(replica, client, header, body, len)) {
         zk_count_answer(replica, client, header->xid, header->type, header->arrived_ms);
         return ERR_OK;
@@ -561,6 +618,7 @@ void zk_stalled_iteration(struct replica *replica)
     const struct zk_client *last = TAILQ_LAST(&all->stalled, zk_stalled);
 
     all->has_deferred = false;
+    all->stalled_due_ms = 0;
     all->cold_count = 0;
     all->is_resuming = true;
     /* Stop at `last`, because a client that stalls again is appended to the same list. */
@@ -571,4 +629,9 @@ void zk_stalled_iteration(struct replica *replica)
         zk = next;
     }
     all->is_resuming = false;
+}
+
+uint64_t zk_deadline_ms(const struct replica *replica)
+{
+    return replica->zk->stalled_due_ms != 0 ? replica->zk->stalled_due_ms : UINT64_MAX;
 }

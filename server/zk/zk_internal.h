@@ -64,8 +64,10 @@ struct zk_call {
     uint32_t data_to;     /* number of this call's last long data field */
     size_t pending_bytes; /* size of the body and long data, as given to client_add_pending */
     uint64_t arrived_ms;
-    uint64_t begin_us; /* start time of a read, from replica_read_begins */
-    uint64_t number;   /* sequence number of the command in the epoch */
+    uint64_t begin_us;    /* start time of a read, from replica_read_begins */
+    uint64_t needs_index; /* a read waits until this entry is applied; 0: none */
+    uint64_t needs_term;  /* the term in which that entry was announced */
+    uint64_t number;      /* sequence number of the command in the epoch */
     /* for a proposed transaction, byte N is 1 if part N is answered with a Stat */
     struct buffer stats;
     size_t len;
@@ -136,10 +138,12 @@ struct zk {
     size_t client_count;
     LIST_HEAD(, zk_client) closed;             /* closed clients that still have watches */
     TAILQ_HEAD(zk_stalled, zk_client) stalled; /* longest waiting first */
-    size_t cold_count;               /* stalled clients that wait for the disk in this iteration */
-    bool is_resuming;                /* zk_stalled_iteration is running */
-    bool has_deferred;               /* a stalled client has writes ready to propose */
-    TAILQ_HEAD(, zk_report) reports; /* least recently served first */
+    size_t cold_count; /* stalled clients that wait for the disk in this iteration */
+    bool is_resuming;  /* zk_stalled_iteration is running */
+    bool has_deferred; /* a stalled client has writes ready to propose */
+    uint64_t
+        stalled_due_ms; /* when the first of their reads stops waiting for entries; 0: none waits */
+    TAILQ_HEAD(, zk_report) reports;   /* least recently served first */
     TAILQ_HEAD(, zk_listing) listings; /* least recently served first */
     struct zk_listing *gathered;       /* the listing whose answer is built in memory, or NULL */
     /* total size of the answers that were built in memory and are being sent */

@@ -4,6 +4,7 @@
  * every server. Prints lines of key=value.
  *
  *     bench_zookeeper set|get|create   keeps requests in flight for some seconds: rate and latencies
+ *     bench_zookeeper mix              like get, but every tenth request is a set
  *     bench_zookeeper multi            like create, but each request is a transaction of 20 creates
  *     bench_zookeeper pass             like get, but reads each node once
  *     bench_zookeeper fill             only creates the nodes that the other loads need
@@ -264,7 +265,9 @@ static void send_next(struct session *session)
         return;
     }
     (void)snprintf(path, sizeof(path), DIR "/n%zu", node);
-    send_request(session, strcmp(bench.what, "set") == 0 ? TYPE_SET : TYPE_GET, path, false);
+    bool writes =
+        strcmp(bench.what, "set") == 0 || (strcmp(bench.what, "mix") == 0 && bench.asked % 10 == 0);
+    send_request(session, writes ? TYPE_SET : TYPE_GET, path, false);
 }
 
 /* ---- connections ---- */

@@ -8,6 +8,8 @@
 #
 # Defaults: ROUNDS=9, MS=1000 (length of a round), BYTES=1024, LOADS="set:1 set:64 set:256 create:64". Each load has the
 # form REQUEST:NUMBER_IN_FLIGHT. LAST_SETTINGS has more lines for the configuration of the last build.
+#
+# With ALTERNATE=1 the builds take turns instead, each with the whole machine, and the change is that of the rate.
 set -eu
 
 if [ $# -eq 0 ]; then
@@ -20,6 +22,8 @@ cd "$(dirname "$0")/../.."
 . tests/lib/figures.bash
 : "${ROUNDS:=9}" "${MS:=1000}" "${BYTES:=1024}"
 read -ra LOADS <<<"${LOADS:-set:1 set:64 set:256 create:64}"
+CHANGE_OF=cpu_us CHANGE_TITLE='of cpu'
+[ -z "${ALTERNATE:-}" ] || CHANGE_OF=ops_per_s CHANGE_TITLE='of rate'
 
 ADDRESSES=() SERVER_PIDS=() # by build
 
@@ -58,7 +62,7 @@ report()
     for i in "${!BUILDS[@]}"; do
         old=${new:-$T/$1-$i} new=$T/$1-$i
         printf '%-11s %-16s %8s %+6.1f %% %10s %8s %8s\n' "$1" "${BUILDS[i]##*/}" \
-            "$(median_of cpu_us <"$new")" "$(change cpu_us "$new" "$old")" \
+            "$(median_of cpu_us <"$new")" "$(change "$CHANGE_OF" "$new" "$old")" \
             "$(median_of ops_per_s <"$new")" "$(median_of p50_us <"$new")" "$(median_of p99_us <"$new")"
     done
 }
@@ -69,7 +73,11 @@ load_all()
     local build pid pids=()
     for build in "${!BUILDS[@]}"; do
         run_load "${ADDRESSES[build]}" "${SERVER_PIDS[build]}" "$1" --ms "$MS" --bytes "$BYTES" >>"$T/$1-$build" &
-        pids+=($!)
+        if [ -n "${ALTERNATE:-}" ]; then
+            wait $!
+        else
+            pids+=($!)
+        fi
     done
     for pid in "${pids[@]}"; do
         wait "$pid"
@@ -79,7 +87,7 @@ load_all()
 for build in "${!BUILDS[@]}"; do
     start "$build"
 done
-printf '%-11s %-16s %8s %8s %10s %8s %8s\n' load build "cpu us" "" "per second" "p50 us" "p99 us"
+printf '%-11s %-16s %8s %8s %10s %8s %8s\n' load build "cpu us" "$CHANGE_TITLE" "per second" "p50 us" "p99 us"
 for load in "${LOADS[@]}"; do
     for ((round = 0; round < ROUNDS; round++)); do
         load_all "$load"

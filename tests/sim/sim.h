@@ -125,7 +125,8 @@ struct sim_scene {
     uint64_t refusals;
     struct sim_zk_client zk[SIM_ZK_CLIENTS];
     size_t zk_count;
-    bool zk_must_stay; /* no ZooKeeper client may be disconnected */
+    bool zk_must_stay;   /* no ZooKeeper client may be disconnected */
+    uint64_t zk_applied; /* the newest entry that any replica had applied at the last look */
     struct sim_progress {
         uint64_t writes;
         uint64_t reads;
@@ -197,7 +198,7 @@ uint64_t sim_scene_played_us(const struct sim *sim);
 /* Breaks the node's connections to the other replicas, which notice that at once, and lets no further message pass. */
 void sim_scene_cut_off(struct sim *sim, struct sim_node *node);
 
-#define SIM_SESSION_SCRIPTS 5u
+#define SIM_SESSION_SCRIPTS 6u
 extern const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS]; /* sim_scene_sessions.c */
 #define SIM_SPACE_SCRIPTS 8u
 extern const struct sim_script sim_space_scripts[SIM_SPACE_SCRIPTS]; /* sim_scene_space.c */

@@ -177,8 +177,12 @@ struct sim_zk_client {
     uint8_t password[PASSWORD_BYTES];
     uint64_t sent_us;
     uint64_t heard_us;
+    uint64_t read_us;    /* when the unanswered read was sent; 0: there is none */
+    uint64_t read_index; /* that read must show this entry */
 };
 
+/* Sends a read, unless the client is not connected or still awaits one. The answer must show the entry `index`. */
+void sim_zk_read(struct sim_zk_client *client, uint64_t index);
 /* Starts a client at the node with this position. */
 void sim_zk_start(struct sim *sim, size_t node, uint32_t timeout_ms);
 void sim_zk_ping_all(struct sim *sim, void *arg); /* an event: each connected client pings now */

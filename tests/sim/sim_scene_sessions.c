@@ -4,6 +4,7 @@
  * sim_zk_client.c apply.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "server/base/state.h"
 #include "tests/sim/sim.h"
@@ -12,9 +13,11 @@
 #define ATTACHED_US (2 * SIM_SECOND_US) /* all ZooKeeper clients have their sessions */
 #define CUT_OFF_US  (3 * SIM_SECOND_US) /* a replica notices a one-way link within this time */
 /* The longest outage that a session of ZK_TIMEOUT_MS_MAX must ride out. The rest of its quarter is for the election. */
-#define OUTAGE_US  (7 * SIM_SECOND_US)
-#define DOUBTED_MS 18000u /* the timeout of the sessions on a replica that is cut off and freezes */
-#define MOVE_US    SIM_SECOND_US /* Apache's client waits up to this long before it reconnects */
+#define OUTAGE_US    (7 * SIM_SECOND_US)
+#define DOUBTED_MS   18000u /* the timeout of the sessions on a replica that is cut off and freezes */
+#define MOVE_US      SIM_SECOND_US /* Apache's client waits up to this long before it reconnects */
+#define SLOW_SYNC_US (SIM_SECOND_US / 5)
+#define HANG_US      (3 * SIM_SECOND_US) /* more than two thirds of ZK_TIMEOUT_MS_MIN */
 
 /* ---- a link that fails in one direction or in both ---- */
 
@@ -182,6 +185,53 @@ static void check_calm(struct sim *sim)
     }
 }
 
+/* ---- reads on a follower whose disk is slow, and once hangs for longer than a client waits for a ping ---- */
+
+static void set_victim_slow(struct sim *sim, void *arg)
+{
+    (void)arg;
+    sim->scene.victim->slow_sync_us = SLOW_SYNC_US + sim_random(sim, SLOW_SYNC_US);
+}
+
+/* Only the first sync from now on hangs, so the follower does not count as behind. */
+static void hang_victim(struct sim *sim, void *arg)
+{
+    (void)arg;
+    sim->scene.victim->slow_sync_us = HANG_US;
+    sim_at(sim, sim->now_us + HANG_US / 2, set_victim_slow, NULL);
+}
+
+static void slow_down_follower(struct sim *sim, void *arg)
+{
+    size_t leader = sim_scene_leader(sim)->id - 1;
+
+    (void)arg;
+    sim->scene.victim = &sim->node[(leader + 1) % sim->node_count];
+    set_victim_slow(sim, NULL);
+    sim_at(sim, sim->now_us + 2 * SIM_SECOND_US, hang_victim, NULL);
+}
+
+static void begin_slow_reads(struct sim *sim)
+{
+    for (size_t i = 0; i < sim->node_count; i++) {
+        sim_zk_start(sim, i, ZK_TIMEOUT_MS_MIN);
+        sim_zk_start(sim, i, ZK_TIMEOUT_MS_MAX);
+    }
+    sim->scene.zk_must_stay = true;
+    sim_at(sim, sim->now_us + ATTACHED_US, slow_down_follower, NULL);
+}
+
+/* A look is longer ago than a message takes. So each replica has heard of the entries that were applied then. */
+static void check_slow_reads(struct sim *sim)
+{
+    for (size_t i = 0; i < sim->scene.zk_count; i++) {
+        sim_zk_read(&sim->scene.zk[i], sim->scene.zk_applied);
+    }
+    for (size_t i = 0; i < sim->node_count; i++) {
+        sim->scene.zk_applied = MAX(sim->scene.zk_applied, sim->node[i].replica->applied_index);
+    }
+}
+
 /* ---- a planned stop, which serves ZooKeeper clients to its end, and does not wait for them ---- */
 
 static void stop_first(struct sim *sim, void *arg)
@@ -233,4 +283,6 @@ const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS] = {
      14 * SIM_SECOND_US, SESSION_MS, NULL},
     {"ZooKeeper clients of a replica that is cut off", begin_doubt, check_doubt, 23 * SIM_SECOND_US,
      6 * SIM_SECOND_US, SESSION_MS, NULL},
+    {"ZooKeeper reads behind a slow disk", begin_slow_reads, check_slow_reads, 10 * SIM_SECOND_US,
+     10 * SIM_SECOND_US, SESSION_MS, NULL},
 };

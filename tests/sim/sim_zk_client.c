@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A simulated ZooKeeper client that only holds a session. Like Apache's, it pings after a third of its timeout, and goes to
+ * A simulated ZooKeeper client that holds a session, and reads if the scene says so. Like Apache's, it pings after a third of its timeout, and goes to
  * the next replica when it is disconnected or has heard nothing for two thirds.
  *
  * Checks (a violation calls sim_failed):
  *   1. A session never ends while its client is connected. Its locks would have two holders.
  *   2. A session does not end at all, unless the scene allows leases to end.
  *   3. A client is not disconnected if the scene forbids that.
+ *   4. A read shows the entry that the scene expects, unless it has waited for a quarter of the timeout.
  */
 #include <string.h>
 
@@ -14,9 +15,11 @@
 #include "common/wire/jute.h"
 #include "tests/sim/sim.h"
 
-#define TICK_US   10000u
-#define PING_XID  (-2)
-#define PING_TYPE 11
+#define TICK_US     10000u
+#define PING_XID    (-2)
+#define PING_TYPE   11
+#define READ_XID    1
+#define EXISTS_TYPE 3
 
 static void post(struct sim_zk_client *client, const struct jute_out *out)
 {
@@ -66,6 +69,7 @@ static void leave(struct sim_zk_client *client)
     sim_serve_post(client->conn, NULL);
     client->conn = NULL;
     client->is_connected = false;
+    client->read_us = 0;
 }
 
 static void take_session(struct sim_zk_client *client, const struct buffer *packet)
@@ -78,6 +82,24 @@ static void take_session(struct sim_zk_client *client, const struct buffer *pack
     struct jute_bytes password = jute_bytes(&in);
     CHECK(password.len == PASSWORD_BYTES);
     memcpy(client->password, password.data, PASSWORD_BYTES);
+}
+
+static void take_answer(struct sim_zk_client *client, const struct buffer *packet)
+{
+    struct sim *sim = client->conn->node->sim;
+    struct jute_in in = jute_in(packet->data, packet->len);
+
+    (void)jute_int(&in); /* length */
+    if (jute_int(&in) != READ_XID) {
+        return;
+    }
+    uint64_t zxid = (uint64_t)jute_long(&in);
+    /* The replica's clock counts whole milliseconds. */
+    uint64_t waited_us = sim->now_us - client->read_us + 1000;
+    if (zxid < client->read_index && waited_us < client->timeout_us / 4 && !sim->healing) {
+        sim_failed(sim, "a ZooKeeper client reads old data", zxid, client->read_index);
+    }
+    client->read_us = 0;
 }
 
 static void check_session(struct sim *sim, const struct sim_zk_client *client)
@@ -122,6 +144,22 @@ void sim_zk_start(struct sim *sim, size_t node, uint32_t timeout_ms)
     sim_at(sim, sim->now_us + sim_random(sim, SIM_SECOND_US), tick, client);
 }
 
+void sim_zk_read(struct sim_zk_client *client, uint64_t index)
+{
+    struct jute_out out = {.buffer = &(struct buffer){0}};
+
+    if (!client->is_connected || client->read_us != 0) {
+        return;
+    }
+    jute_put_int(&out, READ_XID);
+    jute_put_int(&out, EXISTS_TYPE);
+    jute_put_bytes(&out, "/", 1);
+    jute_put_bool(&out, /* watch */ false);
+    post(client, &out);
+    client->read_us = client->sent_us;
+    client->read_index = index;
+}
+
 void sim_zk_ping_all(struct sim *sim, void *arg)
 {
     (void)arg;
@@ -144,5 +182,7 @@ void sim_zk_receive(struct client_conn *conn, const struct buffer *packet)
         leave(client);
     } else if (!client->is_connected) {
         take_session(client, packet);
+    } else {
+        take_answer(client, packet);
     }
 }
