@@ -43,6 +43,7 @@ struct recent_changes {
     struct cached_path cache[CACHE_SLOTS];
     struct buffer path; /* scratch space for the path being built */
     struct buffer to_path;
+    struct buffer new_dir_path;
 };
 
 struct recent_changes *recent_changes_new(uint64_t zxid, size_t changes_max, size_t bytes_max)
@@ -122,7 +123,8 @@ size_t recent_changes_bytes(const struct recent_changes *recent)
 
 static size_t size_of(const struct change_record *record)
 {
-    return sizeof *record + RECORD_OVERHEAD + record->path_len + record->to_path_len;
+    return sizeof *record + RECORD_OVERHEAD + record->path_len + record->to_path_len +
+           record->new_dir_path_len;
 }
 
 static void drop_oldest(struct recent_changes *recent)
@@ -164,6 +166,7 @@ void recent_changes_free(struct recent_changes *recent)
     restart_after(recent, 0);
     buffer_done(&recent->path);
     buffer_done(&recent->to_path);
+    buffer_done(&recent->new_dir_path);
     free((void *)recent->ring);
     free(recent);
 }
@@ -335,6 +338,35 @@ static struct change_node node_of(const struct node_attr *attr, uint64_t zxid)
                                 .is_new = attr->czxid == zxid};
 }
 
+const struct node_attr *change_new_dir(const struct tree_change *change)
+{
+    if (change->kind == CHANGE_CREATED && change->parent_attr.was_file) {
+        return &change->parent_attr;
+    }
+    if (change->kind == CHANGE_RENAMED && change->to_parent_attr.was_file) {
+        return &change->to_parent_attr;
+    }
+    return NULL;
+}
+
+/* Sets *out to the path of `dir` at the time of this change. The tree has the state after the whole entry, so a later
+ * rename in the entry tells the name. */
+static enum err path_of_new_dir(const struct entry *entry, size_t number,
+                                const struct node_attr *dir, struct buffer *out,
+                                bool *out_truncated)
+{
+    for (size_t i = number + 1; i < entry->count; i++) {
+        const struct tree_change *later = &entry->changes[i];
+        if (later->kind == CHANGE_RENAMED && later->ino == dir->ino) {
+            return path_make(entry, number, dir->parent, later->name, out, out_truncated);
+        }
+        if (later->exchanged && later->replaced_attr.ino == dir->ino) {
+            return path_make(entry, number, dir->parent, later->to_name, out, out_truncated);
+        }
+    }
+    return path_make(entry, number, dir->ino, (struct node_name){0}, out, out_truncated);
+}
+
 static enum err add_one(const struct entry *entry, size_t number)
 {
     struct recent_changes *recent = entry->recent;
@@ -351,10 +383,17 @@ static enum err add_one(const struct entry *entry, size_t number)
     if (err == ERR_OK && change->kind == CHANGE_RENAMED) {
         err = path_make(entry, number, change->to_parent, change->to_name, to_path, &truncated);
     }
+    const struct node_attr *new_dir = change_new_dir(change);
+    struct buffer *dir_path = &recent->new_dir_path;
+    buffer_clear(dir_path);
+    if (err == ERR_OK && new_dir != NULL) {
+        err = path_of_new_dir(entry, number, new_dir, dir_path, &truncated);
+    }
     if (err != ERR_OK) {
         return err;
     }
-    struct change_record *record = malloc(sizeof *record + path->len + to_path->len);
+    struct change_record *record =
+        malloc(sizeof *record + path->len + to_path->len + dir_path->len);
     if (record == NULL) {
         return ERR_MEMORY;
     }
@@ -367,9 +406,11 @@ static enum err add_one(const struct entry *entry, size_t number)
         .kind = change->kind,
         .maker = tree_change_is_count(change) ? 0 : entry->maker,
         .node = node_of(&change->attr, change->zxid),
-        .other = node_of(&change->replaced_attr, change->zxid),
+        .other = node_of(new_dir != NULL ? new_dir : &change->replaced_attr, change->zxid),
+        .new_dir_parent = new_dir != NULL ? new_dir->parent : 0,
         .path_len = (uint16_t)path->len,
         .to_path_len = (uint16_t)to_path->len,
+        .new_dir_path_len = (uint16_t)dir_path->len,
         .exchanged = change->exchanged,
         .replaced = change->replaced,
         .only_finished = change->only_finished,
@@ -383,6 +424,9 @@ static enum err add_one(const struct entry *entry, size_t number)
     memcpy(record->bytes, path->data, path->len);
     if (to_path->len > 0) {
         memcpy(record->bytes + path->len, to_path->data, to_path->len);
+    }
+    if (dir_path->len > 0) {
+        memcpy(record->bytes + path->len + to_path->len, dir_path->data, dir_path->len);
     }
     put(recent, record);
     /* Cache the path of a new directory. The next changes will probably create files in this directory, and a path

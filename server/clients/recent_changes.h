@@ -41,14 +41,18 @@ struct change_record {
     uint64_t zxid;
     uint64_t parent; /* the directory that contains the node; for the root, the root */
     uint64_t to_parent;
-    uint64_t maker;           /* see native_maker */
-    struct change_node node;  /* as tree_change.attr */
-    struct change_node other; /* as tree_change.replaced_attr */
-    uint32_t number;          /* position among the changes of the entry, from 1 */
+    uint64_t maker;          /* see native_maker */
+    struct change_node node; /* as tree_change.attr */
+    /* As tree_change.replaced_attr. A first child replaces nothing, so with new_dir_path_len this is the new directory. */
+    struct change_node other;
+    uint64_t new_dir_parent;
+    uint32_t number; /* position among the changes of the entry, from 1 */
     uint32_t version;
     enum change_kind kind;
     uint16_t path_len;
     uint16_t to_path_len; /* 0 unless renamed */
+    /* 0 unless the change has given a plain node with data its first child, which turns it into a directory. */
+    uint16_t new_dir_path_len;
     /* These are as in tree_change. */
     bool exchanged : 1;
     bool replaced : 1;
@@ -61,8 +65,16 @@ struct change_record {
     unsigned pin_change : 2; /* enum pin_change */
     bool is_pin;             /* the path was pinned or unpinned; no node has changed */
     bool truncated;          /* a path was longer than PATH_BYTES_MAX and was truncated */
-    uint8_t bytes[];         /* path, then to_path */
+    uint8_t bytes[];         /* path, to_path, and the path of the new directory */
 };
+
+static inline const uint8_t *change_record_new_dir_path(const struct change_record *record)
+{
+    return record->bytes + record->path_len + record->to_path_len;
+}
+
+/* Returns the plain node that this change has turned into a directory, or NULL. */
+const struct node_attr *change_new_dir(const struct tree_change *change);
 
 struct recent_changes;
 

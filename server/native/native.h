@@ -133,6 +133,8 @@ struct event_room {
 };
 /* Builds the event of a recorded change (Change.event) in `room`, and returns it. */
 Wire__Event *event_of_record(const struct change_record *record, struct event_room *room);
+/* Like event_of_record, for the directory that the change has made of a plain node (new_dir_path_len). */
+Wire__Event *event_of_new_dir(const struct change_record *record, struct event_room *room);
 /* Notifies each waiting client that has obtained a lock through this log entry. */
 void native_grants(struct replica *replica, const struct tree_result *result);
 /* Removes the client's subtree promise, if it has one. */
