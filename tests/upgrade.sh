@@ -27,3 +27,4 @@ tests/bats.bash -f 'agent of 0.7.0' tests/deploy/secrets.bats
 tests/bats.bash tests/deploy/rollback_units.bats
 tests/bats.bash tests/deploy/batch_units.bats
 OTHER_QUORUMFS=$OLD_BIN/quorumfs tests/bats.bash tests/mount/recover.bats
+OTHER_QUORUMFS=$OLD_BIN/quorumfs tests/bats.bash -f reload tests/mount/offsets.bats

@@ -84,7 +84,7 @@ struct inode {
     struct dir_listing {
         struct listing *page; /* a page of the children, or NULL */
         uint32_t running;     /* number of listings that the kernel has in progress */
-        uint32_t ends;        /* number of replies that ended a listing (listing_cookie) */
+        uint32_t ends;        /* number of replies that ended a listing (listing_offset) */
         /* Until this time (CLOCK_MONOTONIC), the kernel may still store parts of an outdated listing. 0 if no name has
          * ever changed during a listing. */
         uint64_t changing_until_ms;

@@ -16,6 +16,12 @@
 /* The longest time that a thread is assumed to wait for a CPU after its READDIR was answered. */
 #define CONSUMED_MS 10000u
 
+#define SHORT_MIN 16u /* lower offsets are reserved for entries such as "." */
+
+/* The end of a listing takes its offsets in turn from the free short ones above its last entry, if there are enough. */
+#define ENDS_MIN 256u
+#define ENDS_MAX 65536u
+
 bool listing_is_well_formed(const Wire__Answer *answer)
 {
     for (size_t i = 0; i < answer->n_entries; i++) {
@@ -117,26 +123,62 @@ void listings_of_file_drop(struct mount *mount, uint64_t ino)
     }
 }
 
-uint64_t listing_cookie(struct inode *inode, size_t index)
+static uint64_t upper_half(const struct listing *listing, size_t index)
+{
+    return listing->entries[index].cookie >> 32;
+}
+
+size_t listing_usable(const struct listing *listing)
+{
+    size_t count = listing->count;
+    while (!listing->end && count > 0 &&
+           upper_half(listing, count - 1) == upper_half(listing, listing->count - 1)) {
+        count--;
+    }
+    return count > 0 ? count : listing->count; /* A page must bring the reader forward. */
+}
+
+/* A cookie that would pass for a short offset is raised. That could skip a name only if a directory had two such
+ * cookies, which is as unlikely as two equal ones. */
+static uint64_t long_offset(const struct listing *listing, size_t index)
+{
+    return MAX(listing->entries[index].cookie, (uint64_t)INT32_MAX + 1);
+}
+
+static uint64_t end_offset(struct dir_listing *dir)
+{
+    size_t last = dir->page->count - 1;
+    uint64_t half = upper_half(dir->page, last);
+    uint64_t offset = long_offset(dir->page, last);
+    dir->ends++;
+    if (half >= SHORT_MIN && half + ENDS_MIN <= INT32_MAX) {
+        return half + 1 + dir->ends % MIN(INT32_MAX - half, ENDS_MAX);
+    }
+    return offset < INT64_MAX - UINT32_MAX ? offset + dir->ends : offset;
+}
+
+uint64_t listing_offset(struct inode *inode, size_t index)
 {
     const struct listing *listing = inode->listing.page;
-    uint64_t cookie = listing->entries[index].cookie;
-    bool is_last = listing->end && index + 1 == listing->count;
-    return is_last && cookie < INT64_MAX - UINT32_MAX ? cookie + ++inode->listing.ends : cookie;
+    uint64_t half = upper_half(listing, index);
+    bool has_next = index + 1 < listing->count;
+    if (has_next && half >= SHORT_MIN && half != upper_half(listing, index + 1)) {
+        return half;
+    }
+    return !has_next && listing->end ? end_offset(&inode->listing) : long_offset(listing, index);
+}
+
+uint64_t listing_cookie(uint64_t offset)
+{
+    if (offset < SHORT_MIN) {
+        return 0;
+    }
+    return offset <= INT32_MAX ? offset << 32 | UINT32_MAX : offset;
 }
 
 bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_index)
 {
-    if (listing->end && listing->count > 0 &&
-        cookie > listing->entries[listing->count - 1].cookie) {
-        *out_index = listing->count;
-        return true;
-    }
-    if (cookie == listing->from) {
-        *out_index = 0;
-        return listing->count > 0 || listing->end;
-    }
-    /* The cookies are in ascending order. If several entries have the same cookie, the search finds the last one. */
+    /* The cookies are in ascending order. */
     size_t low = 0;
     size_t high = listing->count;
     while (low < high) {
@@ -148,8 +190,7 @@ bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_in
         }
     }
     *out_index = low;
-    return low > 0 && listing->entries[low - 1].cookie == cookie &&
-           (low < listing->count || listing->end);
+    return cookie >= listing->from && (low < listing_usable(listing) || listing->end);
 }
 
 void listing_outdated(struct inode *inode)

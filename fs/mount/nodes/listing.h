@@ -52,11 +52,28 @@ void listing_of_child_drop(struct mount *mount, const struct inode *child);
 /* Drops all cached listing pages that contain the file under any name. Call when the file's link count changes. */
 void listings_of_file_drop(struct mount *mount, uint64_t ino);
 
-/* Returns the cookie that the kernel gets for the position after this entry. The last entry of a directory gets a
- * different cookie in each reply. This is needed because the kernel builds one cached listing from the replies to
- * several threads. The kernel matches those replies by cookie. With equal cookies, it could append the end of a newer
- * listing to an older listing. The stale listing would then count as complete. */
-uint64_t listing_cookie(struct inode *inode, size_t index);
+/* The kernel continues a listing at an "offset". A cookie has 63 bits, but a 32-bit program without large-file support
+ * fails at an offset above INT32_MAX. So an offset has one of two forms:
+ *
+ *     cookie              offset
+ *     00001111 aaaaaaaa   00001111            short: after all cookies with this upper half
+ *     00002222 bbbbbbbb   00002222 bbbbbbbb   long, because the short one would skip the next entry
+ *     00002222 cccccccc   00002222
+ *
+ * Both forms keep their meaning when names are removed. Offsets do not ascend, so compare only cookies.
+ *
+ * listing_offset returns the offset after this entry of the cached page. The last entry of a directory gets a different
+ * one in each reply. This is needed because the kernel builds one cached listing from the replies to several threads,
+ * which it matches by offset. With equal offsets, it could append the end of a newer listing to an older listing. The
+ * stale listing would then count as complete.
+ *
+ * listing_cookie returns the cookie after which a listing continues, or 0 for its beginning. */
+uint64_t listing_offset(struct inode *inode, size_t index);
+uint64_t listing_cookie(uint64_t offset);
+
+/* Returns how many entries of the page the kernel may get. The offset of an entry depends on the next one. So the last
+ * entries are left to the next page, which therefore overlaps this one. */
+size_t listing_usable(const struct listing *listing);
 
 /* Finds the index of the first entry after `cookie`. The index can equal `count` only on the last page (`end`). Returns
  * false if the position is not in this page. */

@@ -525,10 +525,20 @@ void prefetch_note_page(struct inode *dir, uint64_t from, const Wire__Answer *an
 {
     struct prefetch *prefetch = dir->ahead.prefetch;
     /* A program that lists a huge directory might want only the names. */
-    if (prefetch != NULL && answer->grant != MIRROR_GRANT && listing_is_well_formed(answer) &&
-        (from == 0 || prefetch->children.count < PREFETCH_NODES_MAX)) {
-        (void)take_page(prefetch, from, answer);
+    if (prefetch == NULL || answer->grant == MIRROR_GRANT || !listing_is_well_formed(answer) ||
+        (from != 0 && prefetch->children.count >= PREFETCH_NODES_MAX)) {
+        return;
     }
+    /* The pages of a program overlap (listing_usable). */
+    Wire__Answer rest = *answer;
+    while (from != 0 && rest.n_entries > 0 && rest.entries[0]->cookie <= prefetch->cookie) {
+        rest.entries++;
+        rest.n_entries--;
+    }
+    if (from != 0 && from < prefetch->cookie && (rest.n_entries > 0 || rest.end)) {
+        from = prefetch->cookie;
+    }
+    (void)take_page(prefetch, from, &rest);
 }
 
 void prefetches_drop(struct mount *mount)

@@ -302,7 +302,7 @@ static bool may_look_up(const struct list_task *list, const struct listing_entry
 static void fill_child(struct list_task *list, const struct listing *listing, size_t index)
 {
     const struct listing_entry *child = &listing->entries[index];
-    uint64_t cookie = listing_cookie(list->task.inode, index);
+    uint64_t offset = listing_offset(list->task.inode, index);
     const struct task *task = &list->task;
     struct mount *mount = task->mount;
     struct fuse_entry_param entry = {0};
@@ -310,8 +310,9 @@ static void fill_child(struct list_task *list, const struct listing *listing, si
         /* The page stays cached when a plain node gains or loses children, although its type can change then. */
         const struct inode *known = inode_find(mount, child->attr.ino);
         enum face face = inode_face(known != NULL ? &known->attr : &child->attr);
-        dirents_add_name(&list->dirents, child->name, inode_nodeid(mount, child->attr.ino, face),
-                         inode_type(&child->attr, face), cookie);
+        entry.attr.st_ino = inode_nodeid(mount, child->attr.ino, face);
+        entry.attr.st_mode = inode_type(&child->attr, face);
+        dirents_add(&list->dirents, child->name, &entry, offset);
         return;
     }
     /* Create the inode only if its directory entry fits into the reply. An inode outside the reply would be
@@ -328,7 +329,7 @@ static void fill_child(struct list_task *list, const struct listing *listing, si
     uint64_t nodeid = ops_nodeid_of_name(mount, inode, inode_face(&inode->attr), FOR_ANYTHING);
     ops_moved_offer(inode, list->nodeid);
     ops_reference_entry(mount, inode, nodeid, &entry);
-    dirents_add(&list->dirents, child->name, &entry, cookie);
+    dirents_add(&list->dirents, child->name, &entry, offset);
     if (listing->grant != 0 && task->inode->promised) {
         names_learn(mount, task->inode, child->name, strlen(child->name), inode->ino);
     }
@@ -374,9 +375,10 @@ static void readdir_reply(struct list_task *list, size_t from)
     struct listing *listing = task->inode->listing.page;
     struct dirents *dirents = &list->dirents;
     size_t to = from;
+    size_t usable = listing_usable(listing);
     list->counts_lookups = dirents->plus && !listing_is_changing(task->inode);
     fill_special_names(list);
-    while (to < listing->count && !dirents->is_full) {
+    while (to < usable && !dirents->is_full) {
         fill_child(list, listing, to);
         to += !dirents->is_full;
     }
@@ -393,21 +395,16 @@ static void readdir_reply(struct list_task *list, size_t from)
     }
     if (!dirents_reply(dirents) && list->counts_lookups) {
         undo_lookups(list, from, to);
-    } else if (to == listing->count && !listing->end) {
+    } else if (to == usable && !listing->end) {
         listing_drop(task->mount, task->inode);
     }
     task_end(task);
 }
 
-static uint64_t server_cookie(uint64_t offset)
-{
-    return offset <= COOKIE_DATA ? 0 : offset;
-}
-
 static void readdir_done(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct list_task *list = (void *)task;
-    uint64_t cookie = server_cookie(list->dirents.offset);
+    uint64_t cookie = listing_cookie(list->dirents.offset);
     if (err == ERR_STALE) {
         task_reply_ok(task); /* The directory has just been removed. */
         return;
@@ -441,7 +438,7 @@ void ops_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
     (void)fi;
     struct inode *inode = ops_inode(req, nodeid, NULL);
     struct list_task *list = inode != NULL ? task_new(req, inode, sizeof *list) : NULL;
-    uint64_t cookie = server_cookie((uint64_t)offset);
+    uint64_t cookie = listing_cookie((uint64_t)offset);
     size_t from = 0;
     if (list == NULL) {
         return;

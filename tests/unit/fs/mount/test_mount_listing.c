@@ -4,7 +4,10 @@
  */
 #include "fs/mount/nodes/listing.h"
 
+#include <stdlib.h>
+
 #include "tests/lib/mount_fixture.h"
+#include "tests/lib/rounds.h"
 
 #define ENTRIES   3u
 #define NOT_FOUND SIZE_MAX
@@ -40,7 +43,6 @@ TEST_F(a_page_is_found_at_its_beginning_and_after_each_entry)
     assert_int_equal(find(0), 0);
     assert_int_equal(find(16), 1);
     assert_int_equal(find(17), 2);
-    assert_int_equal(find(5), NOT_FOUND);
     assert_int_equal(find(99), NOT_FOUND);
 }
 
@@ -55,12 +57,11 @@ TEST_F(the_listing_continues_after_the_last_entry_unless_it_was_the_end)
 TEST_F(each_reader_has_its_own_end_position)
 {
     keep(0, 7, true);
-    assert_int_equal(listing_cookie(root, 0), 16);
-    uint64_t first = listing_cookie(root, ENTRIES - 1);
-    uint64_t second = listing_cookie(root, ENTRIES - 1);
+    uint64_t first = listing_offset(root, ENTRIES - 1);
+    uint64_t second = listing_offset(root, ENTRIES - 1);
     assert_int_not_equal(first, second);
-    assert_int_equal(find(first), ENTRIES);
-    assert_int_equal(find(second), ENTRIES);
+    assert_int_equal(find(listing_cookie(first)), ENTRIES);
+    assert_int_equal(find(listing_cookie(second)), ENTRIES);
 }
 
 TEST_F(an_empty_directory_is_a_page_too)
@@ -135,4 +136,110 @@ TEST_F(an_entry_without_attributes_or_name_is_refused)
     page->entries[1]->name.len = 0;
     assert_int_equal(listing_keep(mount, root, 0, page), ERR_MALFORMED);
     assert_null(root->listing.page);
+}
+
+/* ---- offsets, against a model of the replica and the kernel ---- */
+
+#define NAMES     40u
+#define PAGE_MAX  6u
+#define FIRST_INO 100u
+
+static struct model {
+    unsigned seed;
+    uint64_t cookies[NAMES]; /* ascending */
+    bool is_removed[NAMES];
+} model;
+
+static unsigned below(unsigned limit)
+{
+    return (unsigned)rand_r(&model.seed) % limit;
+}
+
+/* Most neighbours have the same or the next upper half. The cookies lie at either end of their range, or between. */
+static void choose_cookies(void)
+{
+    static const uint64_t starts[] = {1, 1000, INT32_MAX - NAMES};
+    uint64_t half = starts[below(3)];
+    for (unsigned i = 0; i < NAMES; i++) {
+        half += below(2);
+        model.cookies[i] = half << 32 | (i * (UINT32_MAX / NAMES) + below(2));
+        model.is_removed[i] = false;
+    }
+}
+
+static void fetch_page(uint64_t from)
+{
+    Wire__Attr attrs[PAGE_MAX];
+    Wire__Entry entries[PAGE_MAX];
+    Wire__Entry *list[PAGE_MAX];
+    Wire__Answer *page = WIRE(Answer, answer, .entries = list, .end = true);
+    size_t count_max = 1 + below(PAGE_MAX);
+    for (unsigned i = 0; i < NAMES && page->end; i++) {
+        size_t at = page->n_entries;
+        if (model.is_removed[i] || model.cookies[i] <= from) {
+            continue;
+        }
+        page->end = at < count_max;
+        if (page->end) {
+            attrs[at] = *ATTR(FILE, FIRST_INO + i, 5, );
+            entries[at] = *WIRE(Entry, entry, .name = wire_text("n"), .cookie = model.cookies[i],
+                                .attr = &attrs[at]);
+            list[page->n_entries++] = &entries[at];
+        }
+    }
+    assert_int_equal(listing_keep(mount, root, from, page), ERR_OK);
+}
+
+/* Returns the number of the name after *offset, and advances the offset. Returns NAMES at the end. */
+static unsigned read_next(uint64_t *offset)
+{
+    uint64_t cookie = listing_cookie(*offset);
+    size_t index = 0;
+    if (root->listing.page == NULL || !listing_find(root->listing.page, cookie, &index)) {
+        fetch_page(cookie);
+        assert_true(listing_find(root->listing.page, cookie, &index));
+    }
+    const struct listing *page = root->listing.page;
+    if (index == listing_usable(page)) {
+        return NAMES;
+    }
+    *offset = listing_offset(root, index);
+    assert_in_range(*offset, 16, INT64_MAX);
+    return (unsigned)(page->entries[index].attr.ino - FIRST_INO);
+}
+
+TEST_F(each_offset_leads_to_the_next_name_despite_collisions_seeks_and_removals)
+{
+    for (unsigned seed = 1; seed <= test_rounds(600); seed++) {
+        struct position {
+            uint64_t offset;
+            unsigned next; /* the number of the first name that has not been listed */
+        } told[NAMES + 1] = {{0}};
+        size_t count = 0;
+        model.seed = seed;
+        choose_cookies();
+        listing_drop(mount, root);
+        for (unsigned step = 0; step < 4 * NAMES; step++) {
+            struct position at = told[count];
+            while (at.next < NAMES && model.is_removed[at.next]) {
+                at.next++;
+            }
+            if (read_next(&at.offset) != at.next) {
+                fail_msg("seed %u: a name is skipped or repeated at step %u", seed, step);
+            }
+            if (at.next < NAMES) {
+                /* A process of 0.9.0 has given whole cookies. */
+                at.offset = below(8) == 0 ? model.cookies[at.next] : at.offset;
+                at.next++;
+                told[++count] = at;
+            }
+            if (below(12) == 0) {
+                count = below((unsigned)count + 1);
+            }
+            if (below(12) == 0) {
+                model.is_removed[below(NAMES)] = true;
+                listing_drop(mount, root);
+            }
+        }
+    }
 }
