@@ -34,7 +34,9 @@ int mount_setup_empty(void **state)
     (void)state;
     memset(&env, 0, sizeof env);
     static char mountpoint[] = "/mnt";
+    static char root_path[] = "/";
     env.options.mountpoint = mountpoint;
+    env.options.subtree = root_path;
     env.options.timeo_ms = 10000;
     env.options.cache_bytes = CONTENT_CACHE_BYTES_MAX;
     env.status = (struct client_status){.leader = 1, .replica = 1, .is_attached = true};

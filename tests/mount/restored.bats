@@ -170,15 +170,54 @@ stays_out()
     stays_out
 }
 
-@test "known fault: after restored data folders, a mount of a lost directory shows a new one" {
+# Checks that the mount $B of the lost directory changes no other one, and that it works once its path exists.
+waits_for_its_path()
+{
+    wait_for 20 contains "$T/b.log" event=root_lost
+    run ! touch "$B/stray"
+    chmod 700 "$B" || true # as for any removed directory
+    lists "$B"
+    sync "$A"
+    prints '' find "$A"/new* '(' -type f -o -name 'stray*' -o -perm 700 ')'
+    ctl 1 create --dir /directory
+    wait_for 20 timeout 5 touch "$B/back"
+    wait_for 20 test -e "$A/directory/back"
+}
+
+@test "restored data folders: a mount of a lost directory waits for its path" {
     restore_under_a_mount with_subtree
+    start_all
+    wait_for 20 is_figure "$B" restores 1
+    make_directories
+    waits_for_its_path
+}
+
+# waits_across_restore COMMAND...: the call begins in the outage, and goes on when a new directory has the lost ino.
+waits_across_restore()
+{
+    restore_under_a_mount with_subtree
+    in_background "$@"
+    program=$!
+    wait_for 10 is_blocked "$program"
     kill -STOP "${MOUNT_PIDS[b]}"
     start_all
     make_directories
+    for i in {1..20}; do
+        ctl 1 create --dir "/new$i/secret"
+    done
     kill -CONT "${MOUNT_PIDS[b]}"
-    wait_for 20 is_figure "$B" restores 1
-    wait_for 20 timeout 5 touch "$B/stray"
-    wait_for 20 compgen -G "$A/new*/stray"
+    wait_for 30 has_ended "$program"
+    waits_for_its_path
+}
+
+@test "restored data folders: a waiting change of a lost root reaches no other directory" {
+    waits_across_restore chmod 700 "$B"
+}
+
+@test "restored data folders: nor does a waiting lookup" {
+    # shellcheck disable=SC2016 # the inner shell expands them
+    waits_across_restore sh -c '[ ! -e "$B/secret" ] || : >"$T/seen"'
+    [ ! -e "$T/seen" ]
 }
 
 @test "restored data folders: a lost file that is open never becomes another one" {

@@ -35,6 +35,9 @@
 #include "fs/mount/publish/publish.h"
 #include "fs/mount/publish/reader.h"
 
+/* The highest ino that fits into a nodeid. No ensemble gets that far. */
+#define INO_OF_NO_NODE (NODEID_SLOT_ONE / 2 - 1)
+
 /* Keeps the cached extended attributes of a node across a change of its data or its names. The kernel needs the ACL for
  * each access, also in an outage. */
 static void keep_xattrs(struct mount *mount, const Wire__Attr *attr)
@@ -342,6 +345,26 @@ void changes_detached(struct mount *mount)
     prefetches_drop(mount);
 }
 
+/* Another directory can get the ino of a root that a restore has lost, and the kernel's root has no generation that could
+ * tell them apart. So the mount takes a removed directory for its root, until life.c finds one at its path again. */
+static void settle_restore(struct mount *mount)
+{
+    const struct inode *root = inode_find(mount, mount->root_ino);
+    bool is_lost = mount->restores.doubts_root && mount->copy == NULL &&
+                   root->ino != INO_OF_NO_NODE &&
+                   (root->gone || root->attr.birth_ns != mount->restores.root_birth_ns);
+    mount->restores.settled = mount->restores.seen;
+    mount->restores.doubts_root = false;
+    if (is_lost) {
+        log_warn("changes", "root_lost", "path=%s action=\"the mount is empty until it exists\"",
+                 mount->options->subtree);
+        const Wire__Attr *none =
+            WIRE(Attr, attr, .ino = INO_OF_NO_NODE, .kind = WIRE__KIND__KIND_DIR, .mode = 0555);
+        changes_new_root(mount, none, 0 /* no promise */);
+        removed_note(mount, inode_find(mount, INO_OF_NO_NODE));
+    }
+}
+
 static void on_reclaimed(void *arg, enum err err)
 {
     struct mount *mount = arg;
@@ -352,6 +375,7 @@ static void on_reclaimed(void *arg, enum err err)
         return;
     }
     if (err == ERR_OK && mount_status(mount).is_attached) {
+        settle_restore(mount);
         mount->events_missing = false;
         mount->unreported_zxid = 0;
         inject_resume(mount);
@@ -394,6 +418,7 @@ void changes_new_root(struct mount *mount, const Wire__Attr *attr, uint64_t gran
     struct inode *old = inode_find(mount, mount->root_ino);
     struct inode *root = inode_take(mount, attr, grant, true /* make */);
     CHECK(old != NULL && root != NULL);
+    mount->restores.doubts_root = false;
     inode_ref(old);
     old->nlookup[FACE_DIR] = 0;
     mount->root_ino = root->ino;
@@ -407,6 +432,14 @@ void changes_new_root(struct mount *mount, const Wire__Attr *attr, uint64_t gran
 void changes_restored(struct mount *mount)
 {
     struct inode *next = NULL;
+    const struct inode *root = inode_find(mount, mount->root_ino);
+    /* A mirror follows its path by itself. */
+    mount->restores.seen += mount->mirror == NULL ? 1 : 0;
+    if (root != NULL && !mount->restores.doubts_root && mount->copy == NULL &&
+        !mount_is_whole_tree(mount)) {
+        mount->restores.doubts_root = true;
+        mount->restores.root_birth_ns = root->attr.birth_ns;
+    }
     inject_lose_position(mount);
     for (struct inode *inode = mount->inodes; inode != NULL; inode = next) {
         inode_ref(inode);

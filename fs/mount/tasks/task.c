@@ -103,7 +103,8 @@ static void *task_new_as(fuse_req_t req, struct inode *inode, struct caller *cal
                           .req = req,
                           .kills_privilege = device_kills_privilege(mount->device),
                           .inode = inode,
-                          .caller = caller};
+                          .caller = caller,
+                          .restores = mount->restores.settled};
     if (inode != NULL) {
         inode_ref(inode);
     }
@@ -355,6 +356,12 @@ enum err task_take_node(struct task *task, enum err err, const Wire__Answer *ans
     return ERR_OK;
 }
 
+/* True if the inos of the request may stand for other nodes now. */
+static bool predates_restore(const struct task *task)
+{
+    return task->restores != task->mount->restores.seen;
+}
+
 static void call_answered(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct task *task = arg;
@@ -368,7 +375,13 @@ static void call_answered(void *arg, enum err err, const Wire__Answer *answer)
         answer_lost(task, ERR_SESSION_EXPIRED);
     }
     task->call = NULL;
-    task->answered(task, err, answer);
+    /* A read is sent again after a restore. If the root is lost, the answer would show another directory. */
+    if (err == ERR_OK && predates_restore(task) && !mount_is_whole_tree(task->mount)) {
+        (void)task_take_answer(task->mount, answer, false /* make */);
+        task->answered(task, ERR_SESSION_EXPIRED, NULL);
+    } else {
+        task->answered(task, err, answer);
+    }
 }
 
 static bool changes_data(const Wire__Op *op)
@@ -409,6 +422,9 @@ enum err task_try_call(struct task *task, Wire__Request *request,
     }
     if (request->body_case == WIRE__REQUEST__BODY_OP &&
         request->op->body_case != WIRE__OP__BODY_LOCK) {
+        if (predates_restore(task)) {
+            return ERR_STALE; /* The kernel then resolves the path again. */
+        }
         add_author(task, request);
     }
     task->call = client_call(task->mount->client, request, &options, &err);

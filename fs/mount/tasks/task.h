@@ -62,6 +62,7 @@ struct task {
     struct handle *handle; /* the open file of the request, or NULL */
     struct caller *caller; /* the requester, or the opener of `handle`; one reference, or NULL */
     uint64_t mark;         /* the value of mount->change_count when the answer arrived */
+    uint64_t restores;     /* the value of mount->restores.settled when the request arrived */
 
     /* The path of the system call (retry.h, path_check.h). */
     struct walk *walk; /* owned, or NULL */
