@@ -98,6 +98,16 @@ make_sites()
     [ "$(figure "$B" content_bytes)" -lt 4000 ]
 }
 
+@test "ACLs are read ahead, and outlast the changes of names in their directory" {
+    needs_root
+    make_sites 1 10 20
+    chown -R 1000 "$A/tree"
+    setfacl -R -m u:1001:rX "$A/tree"
+    cold_costs_at_most 18 "exec grep -r 0 $B/tree"
+    touch "$B/tree/site0/new"
+    costs_at_most 0 "exec cat $B/tree/site0/part0/0"
+}
+
 @test "in a listed directory a new file costs 2 round trips, and sed -i costs 3" {
     echo old >"$A/conf"
     mount_distant
@@ -112,8 +122,8 @@ make_sites()
     costs_at_most 2 "echo again >$B/new"
     chown 1000:1001 "$B/conf"
     costs_at_most 3 "exec sed -i s/old/new/ $B/conf"
-    # The kernel forgets the closed file, which costs a lookup.
-    costs_at_most 4 "exec sed -i s/new$/newest/ $B/conf"
+    costs_at_most 0 "exec cat $B/conf"
+    costs_at_most 3 "exec sed -i s/new$/newest/ $B/conf"
     sync "$A"
     has "$A/conf" newest
     prints "644 1000 1001" stat -c '%a %u %g' "$A/conf"

@@ -6,7 +6,6 @@
  */
 #include "fs/mount/changes/changes.h"
 
-#include <linux/xattr.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -32,31 +31,12 @@
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
+#include "fs/mount/nodes/xattr_cache.h"
 #include "fs/mount/publish/publish.h"
 #include "fs/mount/publish/reader.h"
 
 /* The highest ino that fits into a nodeid. No ensemble gets that far. */
 #define INO_OF_NO_NODE (NODEID_SLOT_ONE / 2 - 1)
-
-/* Keeps the cached extended attributes of a node across a change of its data or its names. The kernel needs the ACL for
- * each access, also in an outage. */
-static void keep_xattrs(struct mount *mount, const Wire__Attr *attr)
-{
-    struct inode *inode = inode_find(mount, attr->ino);
-    if (inode == NULL || !inode->promised || mount->events_missing ||
-        inode->xattrs.azxid != inode->attr.azxid || inode->xattrs.cached == NULL ||
-        attr->azxid <= inode->attr.azxid) {
-        return;
-    }
-    for (size_t i = 0; i < inode->xattrs.cached->n_xattrs; i++) {
-        const ProtobufCBinaryData name = inode->xattrs.cached->xattrs[i]->name;
-        if (name.len == strlen(XATTR_NAME_CAPS) &&
-            memcmp(name.data, XATTR_NAME_CAPS, name.len) == 0) {
-            return; /* A write removes the capabilities of a file. */
-        }
-    }
-    inode->xattrs.azxid = attr->azxid;
-}
 
 /* Handles a change of one name in the directory `ino`. The name was created or removed, or it now refers to a different
  * node. */
@@ -64,7 +44,7 @@ static void name_changed(struct mount *mount, uint64_t ino, const Wire__Attr *at
                          const ProtobufCBinaryData *name)
 {
     if (attr != NULL) {
-        keep_xattrs(mount, attr);
+        xattr_cache_carry(mount, attr);
     }
     struct inode *parent =
         attr != NULL ? inode_take(mount, attr, 0, false /* make */) : inode_find(mount, ino);
@@ -119,7 +99,7 @@ static void data_changed(struct mount *mount, const Wire__Event *event)
     Wire__Attr attr = *event->attr;
     /* Replicas do not record the kind of change before FEATURE_IN_PLACE. */
     attr.in_place = attr.in_place || !event->truncated;
-    keep_xattrs(mount, &attr);
+    xattr_cache_carry(mount, &attr);
     struct inode *known = inode_find(mount, attr.ino);
     uint64_t old_bytes = known != NULL ? known->attr.data_bytes : 0;
     struct inode *inode = inode_take(mount, &attr, 0, false /* make */);
@@ -139,8 +119,8 @@ static void attr_changed(struct mount *mount, const Wire__Attr *attr)
 {
     struct inode *inode = attr != NULL ? inode_take(mount, attr, 0, false /* make */) : NULL;
     if (inode != NULL) {
-        inode->xattrs.azxid =
-            0; /* keep_xattrs might have kept them for an earlier part of the same entry. */
+        /* xattr_cache_carry might have kept them for an earlier part of the same entry. */
+        inode->xattrs.azxid = 0;
         stale_inode(mount, inode, true /* attr_only */);
     }
 }
@@ -222,12 +202,14 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
     uint64_t old_bytes = inode->attr.data_bytes;
     if (event->kind == WIRE__EVENT_KIND__EVENT_REVOKED) {
         inode->promised = false;
+        xattr_cache_forget(inode);
     } else if (event->attr != NULL) {
         if (event->attr->birth_ns != inode->attr.birth_ns) {
             kill_handles(inode);
         }
-        inode->xattrs.azxid = 0;
+        xattr_cache_forget(inode);
         (void)inode_take(mount, event->attr, 0, false /* make */);
+        refill_acl(mount, inode);
         take_last_byte(inode, event);
     } else {
         /* The node no longer exists. If the ensemble was restored, a new node might get the same ino, so the open files
@@ -391,7 +373,7 @@ static void forget_zxids(struct mount *mount, struct inode *inode)
     versions_keep(mount, inode, NULL); /* A restore may have replaced the content. */
     content_drop(mount, inode);
     inode->last_byte_mzxid = 0;
-    inode->xattrs.azxid = 0;
+    xattr_cache_forget(inode);
     inode->attr.azxid = 0;
     inode->attr.mzxid = 0;
     inode->attr.pzxid = 0;

@@ -20,8 +20,10 @@
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/losses.h"
 #include "fs/mount/nodes/name_cache.h"
+#include "fs/mount/nodes/refill.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
+#include "fs/mount/nodes/xattr_cache.h"
 
 #define ROOT_NODEID 1u
 
@@ -182,8 +184,13 @@ static void update_attr(struct mount *mount, struct inode *inode, const Wire__At
     bool missed = mount->events_missing && inode->attr.azxid != attr->azxid;
     bool has_new_permissions = inode_may_lose_access(inode, attr);
     bool is_linked = attr->links > 1 || inode->attr.links > 1;
+    bool loses_acl = xattr_cache_loses_acl(mount, inode, attr);
     uint64_t parent = inode->attr.parent;
     inode->attr = *attr;
+    if (loses_acl) {
+        inode->xattrs.has_acl = false;
+        refill_acl(mount, inode);
+    }
     if (is_linked && inode->name != NULL) {
         inode->attr.parent = parent; /* Keep the directory of the recorded name. */
     }

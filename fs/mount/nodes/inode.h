@@ -116,10 +116,13 @@ struct inode {
     struct owned *owned;          /* set if the node's lifetime is tied to an owner (lifetime.c) */
     /* quota.c: the file may grow to this length without exceeding the quota of its directories */
     uint64_t quota_length;
-    /* The stored extended attributes (ops_xattr.c). */
+    /* The stored extended attributes (xattr_cache.c). */
     struct inode_xattrs {
         Wire__Answer *cached;   /* only its `xattrs` are set; owned, or NULL */
         uint64_t azxid;         /* attr.azxid when they were cached; 0 if they are not */
+        bool has_acl;           /* `cached` has the current ACL, even if the others are outdated */
+        bool is_in_flight;      /* xattr_cache_fetch has asked for them */
+        bool is_due;            /* the node is in refills->acls */
         bool showed_capability; /* the kernel has read a file capability and not removed it */
     } xattrs;
 };

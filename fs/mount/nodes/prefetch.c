@@ -24,10 +24,10 @@
 /* A program that uses this many nodes of one kind below a directory is assumed to use the others too. */
 #define USES_MIN 8u
 
-/* Returns the kinds that are wanted in a tree: the listings, and the data that programs read there. */
+/* Returns the kinds that are wanted in a tree: the listings, and the data and ACLs that programs read there. */
 static unsigned tree_kinds_of(const struct prefetch *prefetch)
 {
-    return KIND_BIT(CHILD_DIR) |
+    return KIND_BIT(CHILD_DIR) | (prefetch->first[CHILD_XATTRS] != 0 ? KIND_BIT(CHILD_XATTRS) : 0) |
            (prefetch->uses[CHILD_FILE] >= USES_MIN ? KIND_BIT(CHILD_FILE) : 0) |
            (prefetch->uses[CHILD_LINK] >= USES_MIN ? KIND_BIT(CHILD_LINK) : 0);
 }
@@ -160,6 +160,17 @@ void prefetch_note_open(struct mount *mount, struct inode *inode, struct caller 
         prefetch_want(prefetch, KIND_BIT(kind), 0);
     }
     count_use(prefetch, kind);
+}
+
+void prefetch_note_xattrs(struct mount *mount, const struct inode *inode)
+{
+    if (mount->names_callers) {
+        return; /* The answer for one user cannot be cached for all. */
+    }
+    struct prefetch *prefetch = prefetch_of(mount, inode_parent(mount, inode), NULL);
+    if (prefetch != NULL && is_second(prefetch, CHILD_XATTRS, inode)) { /* Rule 2. */
+        prefetch_want(prefetch, KIND_BIT(CHILD_XATTRS), 0);
+    }
 }
 
 bool prefetch_may_serve(const struct inode *dir, const struct caller *caller, int access)

@@ -4,7 +4,7 @@
  * (docs/reference/filesystem.md, "Reading ahead"). The handlers report what programs do, and these rules decide what is fetched:
  *
  * 1. A lookup that has to ask the replica also lists its directory. A large directory needs several such lookups.
- * 2. The second file of a directory that has to be fetched brings all its small files. Symlinks count separately.
+ * 2. The second file of a directory that has to be fetched brings all its small files. Symlinks and ACLs count separately.
  * 3. The second subdirectory that a program walks brings the listings of the whole tree. A program walks a directory if
  *    it lists it, or uses many nodes below it. If it reads many files of that tree, all its small files come too.
  *
@@ -40,6 +40,9 @@ void prefetch_note_page(struct inode *dir, uint64_t from, const Wire__Answer *an
  * Sets inode->is_wanted. */
 void prefetch_note_open(struct mount *mount, struct inode *inode, struct caller *caller,
                         bool reads);
+
+/* Call when the stored attributes of a node have to be fetched. */
+void prefetch_note_xattrs(struct mount *mount, const struct inode *inode);
 
 /* False if the cached names of `dir` come from a listing, and the caller lacks this `access` (R_OK, X_OK) to `dir`. The
  * replica must then answer, because the listing was made for another user. */

@@ -12,6 +12,7 @@ enum child_kind {
     CHILD_FILE,
     CHILD_LINK,
     CHILD_DIR,
+    CHILD_XATTRS, /* the stored attributes of a child of any kind */
     CHILD_KINDS,
 };
 

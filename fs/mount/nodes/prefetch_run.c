@@ -24,6 +24,7 @@
 #include "fs/mount/nodes/fetch.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/xattr_cache.h"
 
 #define KEEP_MS 10000u
 #define TICK_MS 1000u
@@ -43,6 +44,7 @@
 #define WINDOW_BYTES_MAX (4u * MIB)
 #define PROMPT_MS        250u
 #define NODE_BYTES       160u /* approximate size of a node's attributes in an answer */
+#define XATTRS_BYTES     320u /* the same, with a usual ACL */
 
 /* A call in flight. It can outlive its prefetch. */
 struct request {
@@ -403,12 +405,35 @@ static bool request_data(struct prefetch *prefetch, struct inode *child)
     return true;
 }
 
+static void on_xattrs(void *arg, enum err err)
+{
+    request_end(arg, err);
+}
+
+static bool request_xattrs(struct mount *mount, struct inode *child)
+{
+    if (!xattr_cache_lacks_acl(mount, child)) {
+        return true;
+    }
+    struct request *request = request_new(mount, XATTRS_BYTES);
+    if (request == NULL) {
+        return false;
+    }
+    enum err err = xattr_cache_fetch(mount, child, on_xattrs, request);
+    if (err != ERR_OK) {
+        request_end(request, err);
+    }
+    return true;
+}
+
 static bool request_child(struct prefetch *prefetch, struct inode *child)
 {
     unsigned kinds = prefetch->kinds | prefetch->tree_kinds;
     bool wants_subdir = (kinds & KIND_BIT(CHILD_DIR)) != 0 && inode_face(&child->attr) == FACE_DIR;
     bool wants_data = (kinds & KIND_BIT(prefetch_data_kind(child))) != 0;
+    bool wants_xattrs = (kinds & KIND_BIT(CHILD_XATTRS)) != 0;
     return (!wants_subdir || request_subdir(prefetch, child)) &&
+           (!wants_xattrs || request_xattrs(prefetch->mount, child)) &&
            (!wants_data || request_data(prefetch, child));
 }
 

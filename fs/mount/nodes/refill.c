@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Follows the names whose data was cached when another host changed them. It follows names, not nodes, because editors
- * and package managers replace a file by a rename, or by a removal and a creation.
+ * Follows the names whose data was cached when they changed. It follows names, not nodes, because editors and package
+ * managers replace a file by a rename, or by a removal and a creation. A timer sends the requests, so that a series of
+ * changes costs only one.
  */
 #include "fs/mount/nodes/refill.h"
 
@@ -11,9 +12,12 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/nodes/fetch.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/xattr_cache.h"
 
 #define TICK_MS  100u
 #define PAUSE_MS 1000u /* between two fetches of one name, however often it changes */
+#define ACL_CALLS_MAX \
+    128u /* in flight, so that `chmod -R` elsewhere does not hold up programs here */
 
 struct refill_key {
     uint64_t dir;
@@ -52,6 +56,7 @@ static void keep_file(struct refill *refill, struct inode *inode)
     inode->is_wanted = true;
     release_file(refill);
     refill->inode = inode;
+    refill_acl(refill->mount, inode);
 }
 
 static void refill_free(struct refill *refill)
@@ -62,7 +67,21 @@ static void refill_free(struct refill *refill)
     free(refill);
 }
 
-/* Finds the entry of a name. If `make` is set, a missing entry is created, in the place of the oldest if necessary. */
+/* Frees the oldest entry whose name is gone, as temporary names are, or else the oldest of all. */
+static void make_room(struct refills *refills)
+{
+    struct refill *refill = refills->table;
+    while (refill != NULL && (refill->inode != NULL || refill->is_due || refill->is_looked_up)) {
+        refill = refill->hh.next;
+    }
+    if (refill != NULL) {
+        refill_free(refill);
+    } else if (!refills->table->is_looked_up) {
+        refill_free(refills->table);
+    }
+}
+
+/* Finds the entry of a name. If `make` is set, a missing entry is created, in the place of another if necessary. */
 static struct refill *refill_of(struct mount *mount, uint64_t dir, ProtobufCBinaryData name,
                                 bool make)
 {
@@ -77,8 +96,8 @@ static struct refill *refill_of(struct mount *mount, uint64_t dir, ProtobufCBina
     if (refill != NULL || !make) {
         return refill;
     }
-    if (HASH_COUNT(mount->refills->table) >= REFILLS_MAX && !mount->refills->table->is_looked_up) {
-        refill_free(mount->refills->table);
+    if (HASH_COUNT(mount->refills->table) >= REFILLS_MAX) {
+        make_room(mount->refills);
     }
     if (HASH_COUNT(mount->refills->table) >= REFILLS_MAX ||
         (refill = malloc(sizeof *refill)) == NULL) {
@@ -95,13 +114,28 @@ static struct refill *refill_of(struct mount *mount, uint64_t dir, ProtobufCBina
 
 /* ---- events ---- */
 
+static bool is_followed(const struct mount *mount)
+{
+    /* With a --no-root key, the replica checks each user. So the mount cannot fetch on their behalf. */
+    return mount->copy == NULL && !mount->names_callers;
+}
+
+/* True if programs have read this file, or have a path through this directory. `inode` may be NULL. */
+static bool is_in_use(const struct inode *inode)
+{
+    if (inode == NULL) {
+        return false;
+    }
+    bool is_held = inode_has_lookups(inode) || inode->refills > 0;
+    return inode->nlookup[FACE_DIR] > 0 || (inode->is_wanted && inode->content != NULL && is_held);
+}
+
 /* `has_node` is true if the name still exists. A name is followed from the time when it loses cached data. */
 static void note_name(struct mount *mount, uint64_t dir, ProtobufCBinaryData name, uint64_t old_ino,
                       bool has_node)
 {
     struct inode *old = inode_find(mount, old_ino);
-    bool was_cached =
-        old != NULL && old->is_wanted && old->content != NULL && inode_has_lookups(old);
+    bool was_cached = is_in_use(old) && (has_node || inode_face(&old->attr) == FACE_FILE);
     if (was_cached) {
         inode_ref(old); /* refill_of can release the last reference. */
     }
@@ -118,8 +152,7 @@ static void note_name(struct mount *mount, uint64_t dir, ProtobufCBinaryData nam
 
 void refill_note_event(struct mount *mount, const Wire__Event *event)
 {
-    /* With a --no-root key, the replica checks each user. So the mount cannot fetch on their behalf. */
-    if (mount->copy != NULL || mount->names_callers) {
+    if (!is_followed(mount)) {
         return;
     }
     uint64_t left_ino = event->left_attr != NULL ? event->left_attr->ino : NAMES_NO_NODE;
@@ -135,6 +168,8 @@ void refill_note_event(struct mount *mount, const Wire__Event *event)
         note_name(mount, event->parent, event->name, event->ino, event->exchanged);
         note_name(mount, event->to_parent, event->to_name,
                   event->replaced_ino != 0 ? event->replaced_ino : left_ino, true /* has_node */);
+        /* A file stays readable under its new name. */
+        note_name(mount, event->to_parent, event->to_name, event->ino, true /* has_node */);
     } else if (event->kind == WIRE__EVENT_KIND__EVENT_RESYNC && inode != NULL &&
                inode->name != NULL) {
         note_name(mount, inode->attr.parent, wire_text(inode->name), event->ino,
@@ -142,11 +177,27 @@ void refill_note_event(struct mount *mount, const Wire__Event *event)
     }
 }
 
-void refill_forget(struct mount *mount, uint64_t dir, const char *name, size_t len)
+void refill_note_own(struct mount *mount, struct inode *dir, const char *name, size_t len)
 {
-    struct refill *refill = refill_of(mount, dir, wire_bytes(name, len), false /* make */);
+    uint64_t ino = NAMES_NO_NODE;
+    const struct inode *old =
+        names_find(mount, dir, name, len, &ino) ? inode_find(mount, ino) : NULL;
+    bool was_cached = is_followed(mount) && is_in_use(old) && inode_face(&old->attr) == FACE_FILE;
+    struct refill *refill = refill_of(mount, dir->ino, wire_bytes(name, len), was_cached);
     if (refill != NULL) {
         release_file(refill);
+        refill->is_due = true;
+        timer_start(mount, &mount->refills->timer, TICK_MS, on_timer);
+    }
+}
+
+void refill_acl(struct mount *mount, struct inode *inode)
+{
+    bool is_used = inode->is_wanted || inode->nlookup[FACE_DIR] > 0;
+    if (is_used && inode->attr.has_xattrs && !inode->xattrs.is_due && is_followed(mount) &&
+        !xattr_cache_has_acl(inode) && ARRAY_APPEND(&mount->refills->acls, inode->ino) == ERR_OK) {
+        inode->xattrs.is_due = true;
+        timer_start(mount, &mount->refills->timer, TICK_MS, on_timer);
     }
 }
 
@@ -186,13 +237,23 @@ static void on_looked_up(void *arg, enum err err, const Wire__Answer *answer)
     }
 }
 
-static bool is_cached(const struct refill *refill, const struct inode *dir)
+/* True if the cache has the name and its data, as after most changes by this host. Then keeps that file. */
+static bool keep_if_cached(struct refill *refill, const struct inode *dir)
 {
     uint64_t ino = NAMES_NO_NODE;
-    struct inode *inode = names_find(refill->mount, dir, refill->key.name, refill->name_len, &ino)
-                              ? inode_find(refill->mount, ino)
-                              : NULL;
-    return inode != NULL && inode == refill->inode && content_current(inode) != NULL;
+    if (!names_find(refill->mount, dir, refill->key.name, refill->name_len, &ino)) {
+        return false;
+    }
+    if (ino == NAMES_NO_NODE) {
+        return true;
+    }
+    struct inode *inode = inode_find(refill->mount, ino);
+    if (inode == NULL || !inode->promised || inode->gone ||
+        (content_current(inode) == NULL && inode_face(&inode->attr) == FACE_FILE)) {
+        return false;
+    }
+    keep_file(refill, inode);
+    return true;
 }
 
 static void look_up(struct refill *refill)
@@ -200,7 +261,7 @@ static void look_up(struct refill *refill)
     struct mount *mount = refill->mount;
     const struct inode *dir = inode_find(mount, refill->key.dir);
     refill->is_due = false;
-    if (dir != NULL && !dir->gone && !is_cached(refill, dir)) {
+    if (dir != NULL && !dir->gone && !keep_if_cached(refill, dir)) {
         Wire__Address *at = AT_NAME(dir->ino, refill->key.name, refill->name_len);
         refill->not_before_ms = uv_now(mount->loop) + PAUSE_MS;
         const struct call_options options = {.timeout_ms = mount->options->timeo_ms,
@@ -213,8 +274,34 @@ static void look_up(struct refill *refill)
     }
 }
 
+static void on_acl(void *arg, enum err err)
+{
+    struct refills *refills = arg;
+    (void)err; /* After an error, the next reader fetches the ACL. */
+    refills->acl_calls--;
+}
+
+static void fetch_acls(struct mount *mount)
+{
+    struct refills *refills = mount->refills;
+    while (refills->acls.count > 0 && refills->acl_calls < ACL_CALLS_MAX) {
+        struct inode *inode = inode_find(mount, refills->acls.items[--refills->acls.count]);
+        if (inode == NULL) {
+            continue;
+        }
+        inode->xattrs.is_due = false;
+        if (xattr_cache_lacks_acl(mount, inode) &&
+            xattr_cache_fetch(mount, inode, on_acl, refills) == ERR_OK) {
+            refills->acl_calls++;
+        }
+    }
+}
+
 static void on_timer(struct mount *mount)
 {
+    if (mount->client == NULL) {
+        return;
+    }
     bool waits = false;
     for (struct refill *refill = mount->refills->table; refill != NULL; refill = refill->hh.next) {
         if (refill->inode != NULL && refill->inode->gone) {
@@ -226,7 +313,8 @@ static void on_timer(struct mount *mount)
         }
         waits = waits || refill->is_due;
     }
-    if (!waits) {
+    fetch_acls(mount);
+    if (!waits && mount->refills->acls.count == 0) {
         timer_stop(&mount->refills->timer);
     }
 }
@@ -236,5 +324,6 @@ void refills_end(struct mount *mount)
     while (mount->refills->table != NULL) {
         refill_free(mount->refills->table);
     }
+    ARRAY_DONE(&mount->refills->acls);
     timer_stop(&mount->refills->timer);
 }

@@ -1,18 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fetches a cached file again after another host has replaced or changed it, if the event did not carry the new data.
- * Otherwise an outage would make exactly those files unreadable that were edited last. A mirror does not need this.
+ * Fetches again what a change has taken from the cache: the data of a file that was replaced or changed, its new name, and
+ * the ACL of a file or directory. Otherwise an outage would make exactly those files unreadable that were edited last. A
+ * mirror does not need this.
  */
 #pragma once
 
+#include "common/base/array.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/nodes/inode.h"
 
 /* Call for each event, before it is applied. */
 void refill_note_event(struct mount *mount, const Wire__Event *event);
 
-/* Call when this host has changed a name, for which it gets no event. Releases the file that had the name. */
-void refill_forget(struct mount *mount, uint64_t dir, const char *name, size_t len);
+/* Call when this host has changed a name, for which it gets no event, while the old name is still cached. Releases the
+ * file that had the name. */
+void refill_note_own(struct mount *mount, struct inode *dir, const char *name, size_t len);
+
+/* Call when the node's ACL may have changed. Fetches it soon, if programs use the node. */
+void refill_acl(struct mount *mount, struct inode *inode);
 
 /* Call after all calls to the replica have ended. */
 void refills_end(struct mount *mount);
@@ -20,5 +26,7 @@ void refills_end(struct mount *mount);
 /* mount->refills. */
 struct refills {
     struct refill *table; /* by directory and name, the oldest first */
+    ARRAY(uint64_t) acls; /* the inos whose ACL is due */
+    unsigned acl_calls;   /* in flight */
     struct timer timer;
 };

@@ -92,7 +92,8 @@ static void forget_name(const struct mount *mount, const struct inode *inode)
     }
 }
 
-void removed_note(struct mount *mount, struct inode *inode)
+/* Returns true if the file now waits for a copy of its data. */
+static bool note_gone(struct mount *mount, struct inode *inode)
 {
     bool has_data = inode_type(&inode->attr, FACE_FILE) == S_IFREG ||
                     inode_type(&inode->attr, FACE_FILE) == S_IFLNK;
@@ -102,12 +103,11 @@ void removed_note(struct mount *mount, struct inode *inode)
         content_drop(mount, inode); /* The cached content is outdated. */
     }
     if (!has_data || inode->nlookup[FACE_FILE] == 0 || inode->awaits_copy) {
-        return;
+        return false;
     }
-    forget_name(mount, inode);
     struct removed *removed = malloc(sizeof *removed);
     if (removed == NULL) {
-        return;
+        return false;
     }
     uint64_t due_ms = uv_now(mount->loop) + PAUSE_MS;
     *removed = (struct removed){.mount = mount,
@@ -119,6 +119,14 @@ void removed_note(struct mount *mount, struct inode *inode)
     inode_ref(inode);
     DL_APPEND2(mount->removals->first, removed, previous, next);
     timer_start(mount, &mount->removals->timer, PAUSE_MS, on_timer);
+    return true;
+}
+
+void removed_note(struct mount *mount, struct inode *inode)
+{
+    if (note_gone(mount, inode)) {
+        forget_name(mount, inode);
+    }
 }
 
 /* It is harmless if the mount has already handled this removal. That happens if the replica has promised to report
@@ -127,7 +135,8 @@ struct inode *removed_here(struct mount *mount, uint64_t ino)
 {
     struct inode *inode = ino != 0 ? inode_find(mount, ino) : NULL;
     if (inode != NULL) {
-        removed_note(mount, inode);
+        /* The kernel drops the dentry itself. After a rename, forget_name would hit that of the new file. */
+        (void)note_gone(mount, inode);
         inode_end_dir(inode, DIR_REMOVED);
     }
     return inode;

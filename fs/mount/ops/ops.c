@@ -132,8 +132,8 @@ void ops_reply_when_shown(struct task *task, void (*reply)(struct task *task))
 void ops_name_changed(struct mount *mount, struct inode *parent, const char *name, size_t len)
 {
     listing_drop(mount, parent);
+    refill_note_own(mount, parent, name, len);
     names_forget(mount, parent, name, len);
-    refill_forget(mount, parent->ino, name, len);
     inject_touch(mount, parent->ino, name, len);
     if (*parent->dentry.aliases > 0) {
         inject_rescan_dir(mount, parent); /* The kernel may report the change only to the alias. */

@@ -173,6 +173,15 @@ static enum err take_removed(struct make_task *make, const Wire__Answer *answer)
     return ERR_OK;
 }
 
+/* Caches the data with which this host has made the node, which saves a fetch. */
+static void keep_content(struct mount *mount, struct inode *inode, const char *data)
+{
+    struct content *content = content_new(data, strlen(data), inode->attr.mzxid);
+    if (content != NULL) {
+        content_set(mount, inode, content);
+    }
+}
+
 /* Applies the answer of a CreateOp to the cache. */
 static enum err take_made(struct make_task *make, enum err err, const Wire__Answer *answer)
 {
@@ -185,6 +194,10 @@ static enum err take_made(struct make_task *make, enum err err, const Wire__Answ
     struct inode *inode = task->inode;
     if (S_ISDIR(make->mode) && inode->promised && inode->attr.children == 0) {
         names_learn_empty(task->mount, inode);
+    }
+    if (make->target != NULL && !is_removed && answer != NULL &&
+        inode->attr.mzxid == answer->zxid) {
+        keep_content(task->mount, inode, make->target);
     }
     if (make->owned != NULL &&
         inode->name == NULL) { /* The log of its job needs it before the reply. */
@@ -215,12 +228,8 @@ void ops_create_open(struct task *task)
 {
     struct inode *inode = task->inode;
     if (inode->attr.data_bytes == 0) {
-        /* Cache the empty content. This saves a fetch, and keeps the file readable if its name is removed before the
-         * first read. */
-        struct content *empty = content_new(NULL, 0, inode->attr.mzxid);
-        if (empty != NULL) {
-            content_set(task->mount, inode, empty);
-        }
+        /* This keeps the file readable if its name is removed before the first read. */
+        keep_content(task->mount, inode, "");
     }
     enum err err = ops_file_open(task, true /* created */);
     lifetime_opened(task->mount, inode, err == ERR_OK ? task_handle(&task->fi) : NULL);

@@ -2,10 +2,7 @@
  *
  * GETXATTR, LISTXATTR, SETXATTR, REMOVEXATTR. `user.znode` and `user.znode.*` are virtual (virtual.h), and some of
  * them can be set. All other `user.*`, `trusted.*` and `security.*` attributes, and ACLs, are stored with the node
- * (docs/reference/filesystem.md, "Attributes").
- *
- * The kernel asks for a node's ACL at every permission check. So the mount caches stored attributes until the node
- * changes.
+ * (docs/reference/filesystem.md, "Attributes"), and cached (xattr_cache.h).
  */
 #include "fs/mount/ops/ops.h"
 
@@ -20,18 +17,17 @@
 #include "common/node/word.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/nodes/name_cache.h"
+#include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/virtual.h"
+#include "fs/mount/nodes/xattr_cache.h"
 #include "fs/mount/publish/condition.h"
 #include "fs/mount/publish/permissions.h"
 #include "fs/mount/publish/stat.h"
 #include "fs/mount/publish/writer.h"
 #include "fs/mount/tasks/path_check.h"
 #include "fs/mount/tasks/xattr.h"
-
-/* Maximum size of the extended attributes that are cached for one node. */
-#define CACHED_XATTRS_BYTES_MAX 8192u
 
 /* Like xattr_check_name, but also accepts the names of the two ACLs. */
 static enum err check_name(const char *name)
@@ -88,11 +84,6 @@ static void virtual_answered(struct task *task, enum err err, const Wire__Answer
 
 /* ---- stored attributes ---- */
 
-static bool are_cached(const struct inode *inode)
-{
-    return inode->promised && inode->xattrs.azxid != 0 && inode->xattrs.azxid == inode->attr.azxid;
-}
-
 static bool is_capability(struct task *task)
 {
     return strcmp(xattr_of(task)->name, XATTR_CAPABILITY) == 0;
@@ -111,21 +102,6 @@ static void reply_stored(struct task *task, const Wire__Answer *stored)
     task_end(task);
 }
 
-static void cache_stored(struct inode *inode, const Wire__Answer *answer)
-{
-    const Wire__Answer *list =
-        WIRE(Answer, answer, .xattrs = answer->xattrs, .n_xattrs = answer->n_xattrs);
-    struct buffer packed = {0};
-    ProtobufCMessage *copy = NULL;
-    bool is_kept = wire_pack(&list->base, &packed) == ERR_OK &&
-                   packed.len <= CACHED_XATTRS_BYTES_MAX &&
-                   wire_unpack(&wire__answer__descriptor, packed.data, packed.len, &copy) == ERR_OK;
-    wire_free((ProtobufCMessage *)inode->xattrs.cached);
-    inode->xattrs.cached = (Wire__Answer *)copy;
-    inode->xattrs.azxid = is_kept ? answer->attr->azxid : 0;
-    buffer_done(&packed);
-}
-
 static void stored_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     if (!take_answer(task, err, answer)) {
@@ -133,7 +109,7 @@ static void stored_answered(struct task *task, enum err err, const Wire__Answer 
     }
     /* Do not cache an answer that was made for a particular user, because the cache serves all users. */
     if (task->caller == NULL) {
-        cache_stored(task->inode, answer);
+        xattr_cache_keep(task->inode, answer);
     }
     reply_stored(task, answer);
 }
@@ -165,14 +141,23 @@ static bool has_stored(struct task *task)
            (inode->attr.has_xattrs || !inode->promised);
 }
 
+static bool is_cached(struct task *task)
+{
+    if (strcmp(xattr_of(task)->name, ACL_OF_USERS) == 0) {
+        return xattr_cache_has_acl(task->inode);
+    }
+    return xattr_cache_has_all(task->inode);
+}
+
 static void get_stored(struct task *task)
 {
     /* Hide the capabilities of a file with unpublished writes, because the publish will remove them. */
     if ((task->inode->publish != NULL && is_capability(task)) || !has_stored(task)) {
         reply_stored(task, NULL);
-    } else if (are_cached(task->inode)) {
+    } else if (is_cached(task)) {
         reply_stored(task, task->inode->xattrs.cached);
     } else {
+        prefetch_note_xattrs(task->mount, task->inode);
         task_read(task, REQUEST_XATTRS(AT_INO(task->inode->ino)), stored_answered);
     }
 }
