@@ -170,6 +170,21 @@ stays_out()
     stays_out
 }
 
+@test "restored data folders: nor does its change that has waited for the replicas" {
+    OPTIONS='-o inotify=off' restore_under_a_mount with_directory
+    wait_for 20 contains "$T/a.log" event=outage
+    in_background env -C "/proc/$program/cwd" mkdir stray
+    program=$!
+    wait_for 10 is_blocked "$program"
+    kill -STOP "${MOUNT_PIDS[a]}"
+    start_all
+    make_directories
+    kill -CONT "${MOUNT_PIDS[a]}"
+    wait_for 30 has_ended "$program"
+    sync "$A"
+    prints '' find "$A" -name stray
+}
+
 # Checks that the mount $B of the lost directory changes no other one, and that it works once its path exists.
 waits_for_its_path()
 {
