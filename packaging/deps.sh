@@ -48,7 +48,7 @@ to_test="$small lld clang clang-format clang-tidy libclang-rt-dev shellcheck pyf
     bind9 bind9-dnsutils dnsmasq-base haproxy iputils-arping gnupg ansible-core plocate
     apache2 php-cli postgresql redis-server sudo cron cpio netbase ssl-cert"
 to_soak="llvm debootstrap qemu-user qemu-system-x86 cpio"
-peers="python3 iproute2 glusterfs-server moosefs-master moosefs-chunkserver moosefs-client
+peers="acl python3 iproute2 glusterfs-server moosefs-master moosefs-chunkserver moosefs-client
     ceph-mon ceph-osd ceph-mds ceph-fuse"
 
 case ${1:-test} in

@@ -11,7 +11,7 @@ from jobs_clients import (CLOSE, EPHEMERAL, ETCD, LIBC, OURS, SEQUENTIAL, SYSTEM
                           cpu_of, create, etcdctl, mount, multi, quorumctl, row, run, running, sync_mounts, wait_until)
 from jobs_events import IN_CLOSE_WRITE, by_etcd_watch, by_inotify, by_zookeeper_watch, new_file, rename_over, rewrite
 from jobs_locks import command, contend, etcd_lock, flock, mkdir, play, recipe, wear
-from jobs_readers import compare_readers, compare_writers
+from jobs_readers import compare_builds, compare_readers, compare_writers
 
 AGE = int(os.environ.get('AGE', 1000000))
 WATCHES = 50
@@ -146,6 +146,11 @@ def writers():
     compare_writers()
 
 
+def builds():
+    """The readers and writers on the mount program OTHER_QUORUMFS and on this one; medians of ROUNDS that alternate"""
+    compare_builds()
+
+
 def wear_sessions(count):
     """Opens so many sessions, each of which makes an ephemeral node and ends."""
     for done in range(0, count, 300):
@@ -256,7 +261,7 @@ def prepare():
 
 def main(names):
     usual = [locks, commands, events, deploys, transactions, worn, saves, readers, writers]
-    parts = {part.__name__: part for part in [*usual, aged, young]}
+    parts = {part.__name__: part for part in [*usual, aged, young, builds]}
     if not set(names) <= set(parts):
         sys.exit(f'jobs.sh: the parts are {", ".join(parts)}')
     prepare()

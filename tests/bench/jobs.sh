@@ -3,6 +3,7 @@
 #
 #   jobs.sh [locks] [commands] [events] [deploys] [transactions] [worn] [saves] [readers] [writers]
 #   jobs.sh aged
+#   OTHER_QUORUMFS=PROGRAM jobs.sh builds
 #
 # Measures the jobs of a coordination service on quorumfs, Apache ZooKeeper and etcd in one run; jobs.py describes the
 # parts. Each system has three servers that sync every write, and only quorumfs encrypts between them. Needs root and
@@ -15,7 +16,7 @@ cd "$(dirname "$0")/../.."
 . tests/lib/figures.bash
 . tests/lib/zookeeper.bash
 PATH=$QUORUMFS_BIN:/usr/local/lib/quorumfs-tests/etcd-3.5/usr/bin:$PATH
-[ "$*" != aged ] || PEERS=
+[[ $* != aged && $* != builds ]] || PEERS=
 
 # describe SYSTEM ADDRESSES PID...: tells jobs.py about a system.
 describe() { echo "$*" >>"$T/systems"; }

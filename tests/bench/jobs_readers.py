@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Programs for jobs.py that read many files, as a user who does not own them, and what name_cache costs writers."""
 import contextlib
+import itertools
 import os
 import resource
 import shutil
@@ -10,15 +11,25 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from typing import NamedTuple
 
 from jobs_clients import OURS, T, cpu_of, mount, run, running, wait_until
 
 NOBODY = 'setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'
 PACKAGES = 'asyncio', 'email', 'http', 'json', 'logging', 'unittest', 'xml'
 UNUSED_GROUP = 65533
+CHANGED_FILES = 50  # in one round
 QUIET_S = 3.5  # name_cache caches no younger name
 ROUND_S = float(os.environ.get('ROUND', 3))
 daemons = []  # the processes behind the filesystem that is being measured
+
+
+class Cost(NamedTuple):
+    cpu_s: float
+    elapsed_s: float
+
+    def __truediv__(self, count):
+        return Cost(self.cpu_s / count, self.elapsed_s / count)
 
 
 def make_files(top):
@@ -34,14 +45,14 @@ def make_files(top):
 
 
 def cost(job, own_cpu):
-    """Returns the CPU time of the program and the filesystem for one job, with warm caches. A round outlasts a loan."""
+    """Returns the cost of one job for the program and the filesystem, with warm caches. A round outlasts a loan."""
     job()
     job()
-    count, before, end = 0, own_cpu() + cpu_of(daemons), time.monotonic() + ROUND_S
-    while count == 0 or time.monotonic() < end:
+    count, before, begin = 0, own_cpu() + cpu_of(daemons), time.monotonic()
+    while count == 0 or time.monotonic() < begin + ROUND_S:
         job()
         count += 1
-    return (own_cpu() + cpu_of(daemons) - before) / count
+    return Cost(own_cpu() + cpu_of(daemons) - before, time.monotonic() - begin) / count
 
 
 def command_cost(*command, env=None):
@@ -49,12 +60,12 @@ def command_cost(*command, env=None):
                 lambda: sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]))
 
 
-def stat(top):
-    return command_cost('perl', '-e', 'stat $ARGV[0] or die for 1 .. 30000', top / 'site/src/C0.php') / 30000
+def stat(top, calls=30000):
+    return command_cost('perl', '-e', f'stat $ARGV[0] or die for 1 .. {calls}', top / 'site/src/C0.php') / calls
 
 
-def cat(top):
-    return command_cost('cat', *[top / 'site/src/C0.php'] * 10000) / 10000
+def cat(top, calls=10000):
+    return command_cost('cat', *[top / 'site/src/C0.php'] * calls) / calls
 
 
 def imports(top):
@@ -97,6 +108,11 @@ def php(top):
     return serve(lambda address: ('php', '-d', 'opcache.file_update_protection=0', '-qS', address, '-t', top / 'site'), 'page.php')
 
 
+READERS = {'stat': stat, 'cat': cat, "Python's imports": imports, 'nginx, a file of 4 KB': nginx, 'PHP, a page of 300 classes': php}
+CHANGES = {'create': lambda path: path.with_suffix('.new').write_text('y'), 'rewrite': lambda path: path.write_text('y'),
+           'rename': lambda path: path.rename(path.with_suffix('.new')), 'unlink': Path.unlink}
+
+
 @contextlib.contextmanager
 def mounted(name, *command):
     """Runs a FUSE program in the foreground for T/name, and yields its processes."""
@@ -109,8 +125,8 @@ def mounted(name, *command):
             run('umount', '--lazy', T / name)
 
 
-def ours(name, options, subtree=''):
-    return mounted(name, 'quorumfs', '-f', '-o', options, f'unix:{T}/1/sock{subtree}')
+def ours(name, options, subtree='', program='quorumfs'):
+    return mounted(name, program, '-f', '-o', options, f'unix:{T}/1/sock{subtree}')
 
 
 def requests_of_stats(top, status):
@@ -149,41 +165,81 @@ def compare_readers():
         disk = subprocess.check_output(['findmnt', '-no', 'FSTYPE', '-T', T], text=True).split()[-1]
         print(f'  {"":<28}', *(f'{title:>12}' for title in (f'{disk}, us', 'bindfs', 'no cache', 'name_cache', 'bind mount', 'root 705')))
         systems = {'local': [], 'bindfs': bindfs, 'plain': plain, 'cached': cached, 'bound': cached, 'closed': closed}
-        for job, reader in [('stat', stat), ('cat', cat), ("Python's imports", imports), ('nginx, a file of 4 KB', nginx),
-                            ('PHP, a page of 300 classes', php)]:
+        for job, reader in READERS.items():
             costs = []
             for name, pids in systems.items():
                 daemons[:] = pids
-                costs.append(reader(T / name / 'read'))
+                costs.append(reader(T / name / 'read').cpu_s)
             print(f'  {job:<28} {costs[0] * 1e6:12.1f}', *(f'{each / costs[0]:11.1f}x' for each in costs[1:]))
         counts = [requests_of_stats(T / name / 'read', T / root / '.quorumfs/status')
                   for name, root in [('plain', 'plain'), ('cached', 'cached'), ('bound', 'cached'), ('closed', 'closed')]]
         print(f'  {"requests for 2,000 stat":<54}', *(f'{count:12}' for count in counts))
 
 
-def compare_writers():
+def make_changed_files(top, rounds):
+    for job in CHANGES:
+        for number in range(rounds):
+            (top / f'{job}/{number}').mkdir(parents=True)
+            for i in range(CHANGED_FILES):
+                (top / f'{job}/{number}/{i}').write_text('x')
+
+
+def change_cost(top, job, number):
     """Each change meets a file that is quiet and was just read, which is the worst case for the cache."""
-    changes = {'create': lambda path: path.with_suffix('.new').write_text('y'), 'rewrite': lambda path: path.write_text('y'),
-               'rename': lambda path: path.rename(path.with_suffix('.new')), 'unlink': Path.unlink}
-    rounds = range(2 * max(1, int(4 * ROUND_S)))
+    paths = [top / f'{job}/{number}/{i}' for i in range(CHANGED_FILES)]
+    for path in 2 * paths:
+        path.read_text()
+    before, begin = cpu_of(daemons), time.monotonic()
+    for path in paths:
+        CHANGES[job](path)
+    return Cost(cpu_of(daemons) - before, time.monotonic() - begin) / len(paths)
 
-    def files(top, job, number):
-        return [top / f'write/{job}/{number}/{i}' for i in range(50)]
 
-    for path in (path for job in changes for number in rounds for path in files(mount(0), job, number)):
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text('x')
+def compare_writers():
+    rounds = 2 * max(1, int(4 * ROUND_S))
+    make_changed_files(mount(0) / 'write', rounds)
+    daemons.clear()
     with ours('plain', 'no_name_cache'), ours('cached', 'name_cache'):
         time.sleep(QUIET_S)  # pace
-        for job, change in changes.items():
-            times = [], []
-            for number in rounds:
-                paths = files(T / ('plain', 'cached')[number % 2], job, number)
-                for path in 2 * paths:
-                    path.read_text()
-                begin = time.monotonic()
-                for path in paths:
-                    change(path)
-                times[number % 2].append((time.monotonic() - begin) / len(paths))
-            plain, cached = map(statistics.median, times)
+        for job in CHANGES:
+            times = [change_cost(T / ('plain', 'cached')[number % 2] / 'write', job, number).elapsed_s for number in range(rounds)]
+            plain, cached = statistics.median(times[0::2]), statistics.median(times[1::2])
             print(f'  {job:<10} {plain * 1e3:8.3f} ms, with name_cache {cached * 1e3:8.3f} ms ({cached / plain - 1:+.0%})')
+
+
+def print_pairs(row, pids, measure, rounds):
+    """Calls measure(SIDE, NUMBER) for both sides in turn. Prints the median ratio, and the range of the middle half."""
+    costs = {side: [] for side in pids}
+    for number in range(2 * rounds):
+        side = ('other', 'this', 'this', 'other')[number % 4]
+        daemons[:] = pids[side]
+        costs[side].append(measure(side, number))
+    cells = []
+    for field in range(len(Cost._fields)):
+        ratios = [this[field] / other[field] for this, other in zip(costs['this'], costs['other'])]
+        low, median, high = statistics.quantiles(ratios, method='inclusive')
+        cells.append(f'{statistics.median(each[field] for each in costs["other"]) * 1e6:10.1f} us {median:5.2f}x ({low:.2f}-{high:.2f})')
+    print(f'  {row:<42}', *cells)
+
+
+def compare_builds():
+    programs = {'other': os.environ['OTHER_QUORUMFS'], 'this': 'quorumfs'}
+    rounds = int(os.environ.get('ROUNDS', 6))
+    readers = READERS | {'stat': lambda top: stat(top, 2000), 'cat': lambda top: cat(top, 500)}  # for short rounds
+    T.chmod(0o755)
+    make_files(mount(0) / 'builds')
+    print(f'  {"":<42} {"CPU time: the other, and this":>32} {"elapsed time":>32}')
+    for option in 'name_cache', 'no_name_cache':
+        make_changed_files(mount(0) / option, 2 * rounds)
+        with contextlib.ExitStack() as stack:
+            pids = {side: stack.enter_context(ours(side, option, program=program)) + OURS.pids[:3] for side, program in programs.items()}
+            for side in programs:
+                (T / f'{side}.bound/builds').mkdir(parents=True, exist_ok=True)
+                run('mount', '--bind', T / side / 'builds', T / f'{side}.bound/builds')
+                stack.callback(run, 'umount', '--lazy', T / f'{side}.bound/builds')
+            time.sleep(QUIET_S)  # pace
+            ways = {option: '', 'bind mount': '.bound'} if option == 'name_cache' else {option: ''}
+            for (way, suffix), (job, reader) in itertools.product(ways.items(), readers.items()):
+                print_pairs(f'{job}, {way}', pids, lambda side, _: reader(T / f'{side}{suffix}/builds'), rounds)
+            for job in CHANGES:
+                print_pairs(f'{job}, {option}', pids, lambda side, number: change_cost(T / side / option, job, number), rounds)

@@ -59,6 +59,9 @@ class Jobs:
     def grep(self):
         expect(int(sh(f'grep -rl . {self.A}/tree | wc -l', 300)), FILES)
 
+    def grep_with_acls(self):
+        expect(int(sh(f'grep -rl . {self.A}/shared | wc -l', 300)), FILES // 5)
+
     def list(self):
         expect(int(sh(f'ls -lR {self.A}/tree | grep -c conf$', 300)), FILES)
 
@@ -74,6 +77,9 @@ class Jobs:
         self.ms(f'`tar x`, {FILES:,} files', lambda: sh(f'mkdir {self.A}/tree && tar xf {SOURCE}/tree.tar -C {self.A}/tree'))
         self.ms('cold `grep -r`', self.grep, cold=True)
         self.ms('`grep -r` again', self.grep)
+        # The kernel asks for no ACL on behalf of the owner. A peer that is mounted without ACLs gets none.
+        sh(f'cp -r {SOURCE}/tree/site0 {self.A}/shared && chown -R 1000 {self.A}/shared')
+        sh(f'setfacl -R -m u:1001:rX {self.A}/shared 2>/dev/null || [ {self.system.name} != quorumfs ]')
         write(f'{self.A}/conf', 'value\n')
         for n in range(REPEATS):
             self.ms('`echo > f`', lambda: write(f'{self.A}/conf', f'value {n}\n'))
@@ -96,6 +102,7 @@ class Jobs:
         self.system.remount('B')
         self.trips(f'cold `grep -r`, {FILES:,} files', self.grep, cold=True)
         self.trips(f'cold `ls -lR`, {FILES:,} files', self.list, cold=True)
+        self.trips(f'cold `grep -r`, {FILES // 5} files with ACLs', self.grep_with_acls, cold=True)
         for n in range(REPEATS):
             self.trips('`sed -i`', lambda: sh(f'sed -i s/^/{n}/ {self.A}/conf'))
             self.trips('`echo > new`', lambda: write(f'{self.A}/far{n}', 'value\n'))
@@ -103,6 +110,9 @@ class Jobs:
         # The caches of some peers are stale for a second. Round trips in the background count during that time.
         self.trips(f'`tail` after a line was appended to {LARGE_MIB} MiB', lambda: expect(
             sh(f'echo line >>{self.B}/large0; sleep 1.1; tail -c 5 {self.A}/large0'), 'line\n'))
+        os.listdir(self.A)
+        for n in range(REPEATS):
+            self.trips('`sed -i` and `cat` in a listed directory', lambda: sh(f'sed -i s/^/{n}/ {self.A}/conf && cat {self.A}/conf'))
 
 
 def set_up(system):
