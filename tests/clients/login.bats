@@ -135,7 +135,7 @@ start_strict_zookeeper()
     has_created "sasl:kafka/broker1@$REALM" /kazoo
 }
 
-@test "TLS needs a certificate or a login, and with the other values of plain always a certificate" {
+@test "TLS needs a certificate or a login, with plain = everywhere neither, and with loopback a certificate" {
     local tls='"use_ssl": true, "ca": "ca.pem"'
     cd "$T"
     "$QUORUMFS_BIN/quorumctl" ca client web1
@@ -155,6 +155,8 @@ start_strict_zookeeper()
     run send dump
     says 'need a key'
     PREFIX=in_netns restart_with 's/^plain = .*/plain = everywhere/'
+    login kazoo "$REPLICA" /anonymous "{$tls}"
+    PREFIX=in_netns restart_with 's/^plain = .*/plain = loopback/'
     run send srvr
     wait_for 10 grep 'event=client_refused.*neither a key nor a certificate' 1/log
 }
