@@ -28,3 +28,16 @@ assert zk.exists('/conf') == old"
     wait_for 10 is_raised
     zk "assert zk.exists('/conf').mzxid < zk.exists('/').pzxid"
 }
+
+@test "below feature level 22 put takes an empty plain node for a directory" {
+    start_with 1 'feature_level = 21'
+    zk "zk.create('/app/key', makepath=True)"
+    mkdir -m 755 "$T/app"
+    install -m 600 <(echo secret) "$T/app/key"
+    run -1 ctl 1 put "$T/app/key" /app/key
+    [[ $output == *'give the whole path of the file'* ]]
+    run -1 ctl 1 put -r "$T/app" /app
+    [[ $output == *'use --delete'* ]]
+    ctl 1 put -r --delete "$T/app" /app
+    [ "$(ctl 1 get /app/key)" = secret ]
+}

@@ -68,7 +68,8 @@ static void take_blanks_for_files(struct put *put)
 
     for (size_t i = 0; i < put->today.count; i++) {
         struct subtree_node *today = &put->today.nodes[i];
-        size_t found = subtree_is_blank(today) ? subtree_find(local, today->path) : SUBTREE_NONE;
+        size_t found =
+            subtree_is_blank(&put->today, today) ? subtree_find(local, today->path) : SUBTREE_NONE;
         if (found != SUBTREE_NONE && put->pairs[found].local.attr.kind == WIRE__KIND__KIND_FILE) {
             today->attr.face = WIRE__FACE__FACE_FILE;
         }
