@@ -128,6 +128,7 @@ class Edits(unittest.TestCase):
     def test_put_of_an_empty_file_leaves_an_empty_node_alone(self):
         self.zk.create(self.conf, b'')
         self.assertEqual(self.events_of('install -m 644 /dev/null $LOCAL/conf; q put $LOCAL/conf $TOP/conf'), [])
+        self.shell('test -d conf')
 
     def test_put_does_not_fill_a_node_that_had_a_child(self):
         self.zk.create(self.conf + '/child', makepath=True)
