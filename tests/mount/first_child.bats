@@ -90,3 +90,19 @@ add_children_in_a_break()
     add_children_in_a_break
     has_all_events
 }
+
+@test "a break right after the event does not repeat it" {
+    watch_with ''
+    # The frozen mount cannot ask for the new node or send a ping. So only the events move its position in the feed.
+    kill -STOP "${MOUNT_PIDS[b]}"
+    ctl 1 create --plain /w/new data
+    ctl 1 create --plain /w/new/child
+    kill_replica 1
+    kill -CONT "${MOUNT_PIDS[b]}"
+    start_replica 1
+    wait_for 20 takes_changes 1
+    ctl 1 create --dir /w/end
+    wait_for 20 contains "$T/events" ./end
+    has "$T/events" {CREATE,DELETE,CREATE\,ISDIR}' ./new' 'CREATE,ISDIR ./end'
+    exec 8<&-
+}
