@@ -106,3 +106,18 @@ add_children_in_a_break()
     has "$T/events" {CREATE,DELETE,CREATE\,ISDIR}' ./new' 'CREATE,ISDIR ./end'
     exec 8<&-
 }
+
+@test "a file that put renames over an empty plain node gives the removal of a directory first" {
+    ctl 1 create --plain /w/blank
+    watch_with ''
+    watch "$B/w" "$T/own_events" -e delete_self blank
+    [ -d "$B/w/blank" ]
+    exec 8<&-
+    install -m 600 <(echo secret) "$T/file"
+    ctl 1 put "$T/file" /w/blank
+    ctl 1 create --dir /w/end
+    wait_for 20 contains "$T/events" ./end
+    prints $'DELETE,ISDIR ./blank\nMOVED_TO ./blank' grep blank "$T/events"
+    wait_for 20 contains "$T/own_events" DELETE_SELF
+    has "$B/w/blank" secret
+}

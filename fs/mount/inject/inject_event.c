@@ -400,6 +400,22 @@ static struct inject_subject target_of(const Wire__Event *event, struct inode *n
                                    .face = node != NULL ? inode_face(&node->attr) : FACE_FILE};
 }
 
+/* `quorumctl put` can rename a file over an empty plain node, which shows as a directory. The kernel refuses such a rename,
+ * so this queues the removal of that node first. Takes the reference to `other`, and returns it or else NULL. */
+static struct inode *remove_dir_in_way(struct injection *injection, const Wire__Event *event,
+                                       enum face moved, struct inode *other)
+{
+    if (other == NULL || event->exchanged || moved != FACE_FILE || event->replaced_attr == NULL ||
+        inode_face(event->replaced_attr) != FACE_DIR) {
+        return other;
+    }
+    struct inject_subject replaced = target_of(event, other);
+    replaced.face = FACE_DIR;
+    queue_removal(injection, &replaced);
+    inode_unref(injection->mount, other);
+    return NULL;
+}
+
 static void inject_renamed(struct injection *injection, const Wire__Event *event,
                            struct inode *node)
 {
@@ -409,7 +425,8 @@ static void inject_renamed(struct injection *injection, const Wire__Event *event
         op_new(injection, event->exchanged ? INJECT_EXCHANGE : INJECT_RENAME, node, from.face);
     inode_set_name(node, to.parent, to.name, to.name_len);
     if (op != NULL) {
-        op->other = other_of(injection->mount, event);
+        op->other =
+            remove_dir_in_way(injection, event, from.face, other_of(injection->mount, event));
         op->other_used_nodeid = op->other != NULL ? op->other->named : 0;
         queue_move(injection, op, &from, &to);
     }
