@@ -390,6 +390,13 @@ static bool changes_data(const Wire__Op *op)
            (op->body_case == WIRE__OP__BODY_CREATE && op->create->kind == WIRE__KIND__KIND_FILE);
 }
 
+/* True for an unlock, and for the cancellation of a lock request, which has no type either. */
+static bool gives_up_lock(const Wire__Op *op)
+{
+    return op->body_case == WIRE__OP__BODY_LOCK &&
+           op->lock->type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
+}
+
 /* Adds the author (program and user) of a change to the request, for user.znode.writer and for histories. Every change
  * carries an author, because the mount might not know of a new history yet. Reading the program's name from /proc is
  * expensive, so consecutive changes by one thread can reuse the name. The name is read anew if the replica is likely to
@@ -420,11 +427,11 @@ enum err task_try_call(struct task *task, Wire__Request *request,
     if (task->caller != NULL && request->identity == NULL) {
         request->identity = &task_caller(task)->identity;
     }
-    if (request->body_case == WIRE__REQUEST__BODY_OP &&
-        request->op->body_case != WIRE__OP__BODY_LOCK) {
-        if (predates_restore(task)) {
-            return ERR_STALE; /* The kernel then resolves the path again. */
-        }
+    bool is_op = request->body_case == WIRE__REQUEST__BODY_OP;
+    if (is_op && predates_restore(task) && !gives_up_lock(request->op)) {
+        return ERR_STALE; /* For a call with a path, the kernel then resolves the path again. */
+    }
+    if (is_op && request->op->body_case != WIRE__OP__BODY_LOCK) {
         add_author(task, request);
     }
     task->call = client_call(task->mount->client, request, &options, &err);

@@ -371,6 +371,25 @@ TEST_F(a_lock_of_a_lost_session_is_not_released_in_another)
     assert_null(mount->locks->releases);
 }
 
+TEST_F(a_lock_request_that_has_waited_across_a_restore_is_not_sent)
+{
+    locks_take_lock();
+    assert_true(owner_release(file, USUAL_OWNER, NULL));
+    locks_lock(locker);
+    mount->restores.seen++;
+    answer_error("unlock", ERR_SESSION_EXPIRED);
+    expect_events("unlock; fcntl -> Stale file handle");
+}
+
+TEST_F(a_lock_request_is_still_canceled_after_a_restore)
+{
+    locks_queue();
+    mount->restores.seen++;
+    mount->tasks->first->hooks.give_up(mount->tasks->first);
+    answer_error("cancel", ERR_CANCELED);
+    assert_null(mount->tasks->first);
+}
+
 /* The mount records the range of the failed write. If the program writes that range again, nothing is missing any
  * more. */
 TEST_F(a_failed_synchronous_write_leaves_its_bytes_missing)
