@@ -376,6 +376,43 @@ static bool a_bake_counts_towards_a_pause_and_neither_counts_against_the_limit(v
     return holds && job->machine.stage == 2 && run_to_end(job) == DEPLOY_DONE;
 }
 
+/* Returns true if the deploy's next batch begins only a pause after the last host has loaded another version. */
+static bool next_batch_waits(const struct job *job, uint32_t number, const struct version *version)
+{
+    size_t count = count_hosts_on(version);
+    uint64_t changed_ms = world.now_ms;
+
+    while (job->machine.fleet.batches.number < number && job->state <= JOB_RUNNING) {
+        if (count_hosts_on(version) != count) {
+            count = count_hosts_on(version);
+            changed_ms = world.now_ms;
+        }
+        run_for(TICK_MS);
+    }
+    return job->state > JOB_RUNNING || world.now_ms + TICK_MS >= changed_ms + job->policy.pause_ms;
+}
+
+static bool a_host_that_comes_late_starts_the_pause_again(void)
+{
+    for (size_t i = 0; i < world.host_count; i += 2) {
+        host_stop(&world.hosts[i], /* is_clean */ true, world.now_ms + SECONDS(50));
+    }
+    run_for(SECONDS(1));
+    const struct job *job =
+        start_pause((struct deploy_policy){.batch.value = world.batch, .pause_ms = SECONDS(90)});
+    return next_batch_waits(job, 2, job->versions[0]);
+}
+
+static bool a_pause_follows_a_dead_deploy_that_had_no_batches(void)
+{
+    struct job *dead = start_pause((struct deploy_policy){.bake_ms = SECONDS(60)});
+
+    job_kill(dead);
+    const struct job *job = start(
+        (struct deploy_policy){.batch.value = world.batch, .pause_ms = SECONDS(90)}, EFFECT_NONE);
+    return next_batch_waits(job, 1, dead->versions[0]);
+}
+
 static const struct scenario scenarios[] = {
     SCENARIO(the_next_deploy_inherits_the_batch_and_restarts_each_host_once),
     SCENARIO(an_abort_goes_back_in_batches_even_after_a_killed_one),
@@ -389,6 +426,8 @@ static const struct scenario scenarios[] = {
     SCENARIO(a_host_that_boots_into_its_batch_tries_a_bad_version_once),
     SCENARIO(a_host_that_fails_at_the_end_of_a_pause_keeps_the_next_batch_back),
     SCENARIO(a_bake_counts_towards_a_pause_and_neither_counts_against_the_limit),
+    SCENARIO(a_host_that_comes_late_starts_the_pause_again),
+    SCENARIO(a_pause_follows_a_dead_deploy_that_had_no_batches),
 };
 
 void batches_run_scenario(uint64_t number, size_t host_count)

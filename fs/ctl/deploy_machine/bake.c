@@ -47,11 +47,24 @@ static struct needs needs_of(const struct machine *machine)
                   may_have_restarted(machine)};
 }
 
-/* Returns true if a bake or a pause has begun. */
+/* A host that has joined since the survey has only started, and does not count. */
+static size_t count_tried(const struct fleet *fleet)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < fleet->host_count; i++) {
+        count += fleet->hosts[i].has_tried && fleet->hosts[i].number != 0;
+    }
+    return count;
+}
+
+/* Returns true if a bake or a pause has begun. A pause begins again after a late host has restarted. */
 static bool begin(struct machine *machine, struct needs needs)
 {
     bool begins_bake = needs.bakes && !machine->is_baking;
-    bool begins_pause = needs.pauses && machine->pause_until_ms == 0;
+    size_t tried = count_tried(&machine->fleet);
+    bool begins_pause =
+        machine->pause_until_ms == 0 ? needs.pauses : tried > machine->tried_before_pause;
 
     if (begins_bake) {
         machine->is_baking = true;
@@ -59,6 +72,7 @@ static bool begin(struct machine *machine, struct needs needs)
         machine->tell(machine->arg, NEWS_BAKE_BEGINS);
     }
     if (begins_pause) {
+        machine->tried_before_pause = tried;
         machine->pause_until_ms = machine->now_ms + machine->policy->pause_ms;
         machine->tell(machine->arg, NEWS_PAUSE_BEGINS);
     }

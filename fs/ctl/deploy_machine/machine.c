@@ -356,7 +356,7 @@ static enum machine_state drain(struct machine *machine)
 
     if (is_awaited) {
         machine->pause_until_ms = 0;
-    } else if (machine->leftover != LEFTOVER_NONE && machine->pause_until_ms == 0) {
+    } else if (machine->follows_left_pin && machine->pause_until_ms == 0) {
         machine->pause_until_ms =
             machine->now_ms + PLANT(LEFT_PIN_SKIPS_PAUSE, 0, machine->policy->pause_ms);
     }
@@ -387,6 +387,7 @@ static enum machine_state after_survey(struct machine *machine, const Wire__Roll
     /* The pin is older than the lock if an earlier deploy has left it. */
     machine->base_zxid = row->only_zxid;
     machine->is_untested = row->only_zxid != machine->lock_zxid;
+    machine->follows_left_pin = machine->is_untested;
     machine->fleet.needs_proof =
         fleet_count_online(&machine->fleet) != 0 && !machine->policy->aborts;
     machine->fleet.batches.size = policy_batch(machine->policy, &machine->fleet);

@@ -176,7 +176,9 @@ struct machine {
     bool is_baking;
     bool calls_roll;   /* the bake and the pause are over, and each host must answer once more */
     uint64_t until_ms; /* the end of the bake or of the limit of the wait; 0: none */
-    uint64_t pause_until_ms; /* the next batch begins no earlier; 0 until a pause has begun */
+    uint64_t pause_until_ms;   /* the next batch begins no earlier; 0 until a pause has begun */
+    size_t tried_before_pause; /* hosts that had tried the change when the pause began */
+    bool follows_left_pin;     /* an earlier deploy had stopped or died, with or without batches */
     struct fleet fleet;
     struct fleet_verdict verdict;           /* of the last poll */
     const struct fleet_line *unproven_line; /* the cause of that verdict, or NULL */
