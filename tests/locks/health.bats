@@ -206,6 +206,19 @@ HUNG='trap "" TERM; exec 9>probe.lock; flock -n 9 || touch piled; (setsid sleep 
     (($(timer_ms) >= 3000))
 }
 
+@test "elect: a leader that survives SIGQUIT is still probed" {
+    set -m # Otherwise a command in the background ignores SIGQUIT.
+    under elect --health 'echo >>probes; [ ! -e sick ]' --health-interval 0.1 /e -- \
+        sh -c 'trap "touch dumped" QUIT; touch started; while :; do sleep 1000 & wait; done' 2>>err
+    set +m
+    wait_for 10 test -e started
+    await_probes
+    kill -QUIT $!
+    wait_for 10 test -e dumped
+    touch sick
+    says 'unhealthy: '
+}
+
 @test "elect: a stopped program hands over, and its candidate goes on" {
     start_pair exit
     kill -STOP "$(<a.pid)"

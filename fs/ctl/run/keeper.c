@@ -207,8 +207,9 @@ static void on_signal(uv_signal_t *handle, int number)
     if (keeper->was_asked_to_end) {
         atomic_store(&keeper->launcher.shared->lost, false);
     }
-    if (keeper->was_asked_to_end && keeper->needs_session) {
-        prober_stop(&keeper->prober); /* A leader that is shutting down need not be healthy. */
+    /* A leader that is shutting down need not be healthy. But Java answers SIGQUIT with a dump, and runs on. */
+    if (keeper->needs_session && (number == SIGINT || number == SIGTERM)) {
+        prober_stop(&keeper->prober);
     }
     /* systemd signals the program too, so its end can be noticed before our own signal. */
     if (number == SIGCHLD || !has_work(keeper)) {
