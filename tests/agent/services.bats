@@ -9,6 +9,7 @@
 # bats file_tags=large
 
 load ../lib/cluster
+load ../lib/blocks
 load ../lib/packages
 load ../lib/podman
 load ../lib/machines
@@ -16,8 +17,7 @@ load ../lib/machines
 WATCHES=/etc/quorumfs/watches
 BUSY_PORT=7000
 
-# manual PATTERN: prints the code block of the page that has this pattern.
-manual() { awk -v RS= "/^    / && /$1/" "$BATS_TEST_DIRNAME/../../docs/using/agents.md" | sed 's/^    //; s/host1,host2,host3/10.78.0.1/'; }
+manual() { block_text "$1" | sed 's/host1,host2,host3/10.78.0.1/'; }
 
 save() { at "$1" sh -c 'mkdir -p "${0%/*}" && cat >"$0"' "$2"; }
 q() { at 1 quorumctl "$@"; }
@@ -63,7 +63,7 @@ unit() { printf '%s\n' "${@:2}" | save 2 "/etc/systemd/system/$1"; }
 # watch_unit NAME LINE...: starts an agent for /etc/NAME and the unit NAME.
 watch_unit()
 {
-    { manual 'service = nginx' | sed "/^check\|^exec\|^health/d; s/nginx/$1/" && printf '%s\n' "${@:2}"; } | save 2 "$WATCHES/$1.conf"
+    { manual agent-nginx | sed "/^check\|^exec\|^health/d; s/nginx/$1/" && printf '%s\n' "${@:2}"; } | save 2 "$WATCHES/$1.conf"
     start_watch "$1"
 }
 
@@ -105,7 +105,7 @@ systemctl add-wants multi-user.target busy.socket
 SCRIPT
     boot_with_replica
     wait_for 120 has_booted 2
-    at 1 sh -c "$(manual 'key add' | sed 's, --path /config/nginx.*, --output host.key,')" # One test mounts the whole tree.
+    at 1 sh -c "$(manual agent-key | sed 's, --path /config/nginx.*, --output host.key,')" # One test mounts the whole tree.
     wait_for 120 has_booted 3
     at 1 cat host.key >"$T/host.key"
     for i in 2 3; do
@@ -125,7 +125,7 @@ teardown()
 }
 
 @test "the manual's file refuses bad syntax and dying workers, and lets the repair of a dead nginx through" {
-    manual 'service = nginx' | save 2 $WATCHES/nginx.conf
+    manual agent-nginx | save 2 $WATCHES/nginx.conf
     start_nginx
     site two '' 'sevrer_name a;'
     fails 3 '*sevrer_name*/etc/nginx/nginx.conf*' deploy nginx
@@ -407,7 +407,7 @@ setsid -f tail -f /etc/legacy/conf
 SCRIPT
     at 2 chmod +x /opt/legacy/control
     save 1 /srv/legacy/conf <<<one
-    manual systemd-run | save 2 $WATCHES/legacy.conf
+    manual agent-start-script | save 2 $WATCHES/legacy.conf
     start_watch legacy
     at 1 systemctl stop quorumd
     wait_for 60 prints '*Status: "No contact*refused*' at 2 systemctl status quorumfs-watch@legacy

@@ -83,8 +83,8 @@ add_key() { ctl 1 key add "$@" --output "$T/$1.key"; }
 
 @test "the manual's setting and command tell who has deleted a file, and no name can forge a field" {
     needs_fuse
-    PAGE=audit A=
-    SETTINGS=$(recipe 'Who deleted this file?' 1) start_ensemble 1
+    A=
+    SETTINGS=$(recipe audit-paths) start_ensemble 1
     add_key web1
     mkdir "$T/a"
     chmod 755 "$T"
@@ -97,7 +97,7 @@ add_key() { ctl 1 key add "$@" --output "$T/$1.key"; }
     setpriv --reuid 1000 --regid 1000 --clear-groups rm "$T/a/payroll/2026.csv"
     journalctl() { cat "$T/1/log"; }
     prints "*event=remove key=web1 login=- client=127.0.0.1:* host=web1 uid=1000 path=/payroll/2026.csv result=OK zxid=$(applied 1)" \
-        follow 'Who deleted this file?' 2
+        follow audit-search
     one_line 'rename * path=/other to=/config result=OK *' mv "$T/a/other" "$T/a/config"
     one_line 'create * path=/config/a\x20uid=0\x0ats=\x22\x5c\x1b\xff result=OK *' \
         mkdir "$T/a/config/"$'a uid=0\nts="\\\e\xff'

@@ -19,11 +19,10 @@ start_hosts()
 }
 
 @test "five replicas shrink to three, which survive the loss of one" {
-    PAGE=operations
     start_hosts 5
-    on 1 Shrinking 1
+    on 1 shrink
     for i in 4 5; do
-        on "$i" Shrinking 2
+        on "$i" shrink-clean-up
         prints '' find "$T/$i" -name identity -o -name peer.key
     done
     prints '1 2 3' voters 1
@@ -32,28 +31,25 @@ start_hosts()
 }
 
 @test "a replica moves to another address" {
-    PAGE=operations
     start_hosts 3
     address=127.0.0.1:$(free_ports 1)
-    on 3 'Moving a replica' 1 "s/newhost:2888/$address/"
+    on 3 move-address "s/newhost:2888/$address/"
     wait_for 20 takes_changes 1
-    on 1 'Moving a replica' 2 "s/newhost:2888/$address/"
+    on 1 move-announce "s/newhost:2888/$address/"
     wait_for 30 works 1
     ctl 1 members | grep "^3 .*$address"
 }
 
 @test "after a theft the replicas have a new key under the old name, and refuse the stolen one" {
-    local section='Replacing the key of the replicas'
-    PAGE=security
     start_hosts 4
     kill_replica 4
     wait_for 20 ctl 1 members remove 4
-    on 1 "$section" 1
+    on 1 peer-key-new
     cp -p 1/etc/quorumfs/new-peer.key 2/etc/quorumfs
     cp -p 1/etc/quorumfs/new-peer.key 3/etc/quorumfs
-    for step in 2 3; do
+    for step in switch finish; do
         for i in 1 2 3; do
-            on "$i" "$section" "$step"
+            on "$i" "peer-key-$step"
             restart_replica "$i" # Only a new connection shows that the keys fit.
             ctl "$i" create "/$step-$i"
         done
@@ -65,7 +61,6 @@ start_hosts()
 }
 
 @test "a host gets a new secret, and then a key with other limits, and no key file stays behind" {
-    PAGE=security
     start_hosts 1
     ctl 1 key add web1 --output host.key
     cp -p host.key first.key
@@ -76,17 +71,17 @@ start_hosts()
     ssh() { "${@:2}"; }
     other_unit() { kill -HUP "${MOUNT_PIDS[a]}"; }
     journalctl() { cat a.log; }
-    on 1 'Replacing a key' 1
+    on 1 key-replace
     not remote --timeout 2 --key first.key ls /
     wait_for 30 mkdir -m 777 a/after
     exec 9>a/lock
     flock 9
-    on 1 'Replacing a key' 2
-    not on 1 'Replacing a key' 3
+    on 1 key-change-limits
+    not on 1 key-remove-old
     ctl 1 key ls | grep '^web1 '
     exec 9>&-
     wait_for 60 grep event=renewed a.log
-    on 1 'Replacing a key' 3
+    on 1 key-remove-old
     mkdir a/after/new
     prints 65534 stat -c %u a/after/new
     [ ! -e web1.key ]
@@ -94,14 +89,14 @@ start_hosts()
 
 @test "the manual's HTTP port serves no file, and a replica warns if that is not decided" {
     needs_network
-    PAGE=monitoring A=
+    A=
     write_configs 1
     sed -i '/^http = /d' "$T/1/conf"
     alone() { echo 'unshare --net'; } # The port is open to no network.
     get() { nsenter --net --target "${PIDS[1]}" curl -sS "http://127.0.0.1:8080$1"; }
     start_alone() { PREFIX=alone revive 1 && nsenter --net --target "${PIDS[1]}" ip link set lo up; }
     configure 1 listen none
-    recipe Prometheus 1 | cat - "$T/1/conf" >"$T/conf"
+    recipe http-for-prometheus | cat - "$T/1/conf" >"$T/conf"
     mv "$T/conf" "$T/1/conf"
     start_alone
     ctl 1 create /file content
@@ -115,8 +110,7 @@ start_hosts()
 }
 
 @test "replicas, a mount and an agent go back to the previous release, and unknown settings show before the next boot" {
-    local section='Going back to the previous release' new=$QUORUMFS_BIN old=${OLD_BIN:-$QUORUMFS_BIN} i
-    PAGE=upgrading
+    local new=$QUORUMFS_BIN old=${OLD_BIN:-$QUORUMFS_BIN} i
     cd "$T"
     mkdir old a
     ln -s "$old" old/bin
@@ -153,13 +147,13 @@ start_hosts()
 
     for file in quorumd.conf watches/nginx.conf; do
         sed -i '1i newer = true' "1/etc/quorumfs/$file"
-        run on 1 "$section" 1
+        run on 1 downgrade-check
         matches "$output" '*newer*'
         sed -i 1d "1/etc/quorumfs/$file"
     done
     for i in 1 2 3; do
-        on "$i" "$section" 1
-        QUORUMFS_BIN=$T/installed on "$i" "$section" 2
+        on "$i" downgrade-check
+        QUORUMFS_BIN=$T/installed on "$i" downgrade-install
         wait_for 30 works "$i"
         [ "/proc/${PIDS[i]}/exe" -ef "$old/quorumd" ]
     done

@@ -5,6 +5,7 @@
 # (docs/internals/consensus.md, "Members" and "Snapshots").
 
 load ../lib/cluster
+load ../lib/blocks
 load ../lib/load
 
 # role I J: prints the role of member J as replica I lists it, or nothing if J is not a member.
@@ -245,7 +246,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
 # Prints the commands of "Members" in operations.md, for the new replica of this test.
 manual_steps()
 {
-    sed -n '/^## Members/,/^## Restarts/s/^    //p' "$BATS_TEST_DIRNAME/../../docs/using/operations.md" |
+    { block_text member-remove && block_text member-start && block_text member-add; } |
         sed "s/^quorumctl/ctl 1/; s/host4:2888/127.0.0.1:${PEER_PORTS[4]}/; s/^systemctl enable --now quorumd$/start_replica 4/"
 }
 

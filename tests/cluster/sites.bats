@@ -8,7 +8,6 @@
 load ../lib/cluster
 load ../lib/manual
 
-PAGE=disasters
 
 writes() { timeout 5 mkdir -p "$T/$1"; }
 lineage() { sed -n 's/^lineage //p' "$T/$1/.quorumfs/status"; }
@@ -47,7 +46,7 @@ become()
     sed -i '/^4 = /d' "$T"/[123]/etc/quorumfs/quorumd.conf
     COUNT=3 start_replicas
     start_replica 4
-    PAGE=sites on 1 'A standby site' 1 "s/standby:2888/127.0.0.1:${PEER_PORTS[4]}/"
+    on 1 standby-add "s/standby:2888/127.0.0.1:${PEER_PORTS[4]}/"
     ctl 1 create --lifetime lock /locks
     OPTIONS='-o stop_jobs,timeo=2' mount_tree a 1
     OPTIONS='-o stop_jobs,timeo=2' mount_tree b 2
@@ -64,18 +63,18 @@ become()
     job b
     fence=$(ctl 1 lock /fenced -- printenv QUORUMFS_FENCE)
     for i in 1 2 3; do
-        on "$i" 'A site is lost' 1
+        on "$i" site-stop
     done
-    on 4 'A site is lost' 2 s/60/10/ # the session_timeout of these mounts
+    on 4 site-wait s/73/10/ # the session_timeout of these mounts
     lost=$(wc -l <"$T/acknowledged")
-    on 4 'A site is lost' 3
+    on 4 site-take-over
     wait_for 60 grep b "$T/beats"
     wait_for 60 has_lines "$T/acknowledged" $((lost + 5))
     wait_for 60 writes a/followed
     [ "$(ctl 4 lock /fenced -- printenv QUORUMFS_FENCE)" -gt "$fence" ]
     has_logged 4 'at=audit event=new_ensemble take_over=1 '
     echo "SERVERS=$(servers)" >"$T/4/etc/quorumfs/mounts/q"
-    on 4 'A site is lost' 4
+    on 4 site-forget
     prints SERVERS=standby cat "$T/4/etc/quorumfs/mounts/q"
 
     # The old site returns all the same, and is the only one that answers.
@@ -89,9 +88,9 @@ become()
 
     for i in 1 2 3; do
         become "$i" $((i + 6)) 4:4 7:1 8:2 9:3
-        on "$i" 'The site returns' 1
+        on "$i" site-return
     done
-    on 4 'The site returns' 2 "$(for i in 1 2 3; do echo "s/host$i:2888/127.0.0.1:${PEER_PORTS[i]}/"; done)"
+    on 4 site-add "$(for i in 1 2 3; do echo "s/host$i:2888/127.0.0.1:${PEER_PORTS[i]}/"; done)"
     prints '7 8 9' voters 4
     stop_replica 4
     wait_for 60 writes a/home

@@ -172,7 +172,7 @@ start_hosts()
     sed -i 's/^listen = .*/listen = none/' 1/conf
     revive 1
     not reads laptop
-    PAGE=disasters on 1 'Keys after a restore' 1 /^systemctl/d
+    on 1 keys-correct /^systemctl/d
     cp open.conf 1/conf
     restart_replica 1
     prints hidden reads web1

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # inner shells expand these
 #
-# Scripts rely on the keys and types of each command's JSON (docs/CONTRIBUTING.md, "What a release guarantees"). This compares them
+# Scripts rely on the keys and types of each command's JSON (docs/compatibility.md, "What a release guarantees"). This compares them
 # with json.txt. After adding a key or a command, record that file again:
 #
 #     RECORD=1 tests/bats.bash tests/ctl/json.bats

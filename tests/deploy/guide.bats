@@ -6,15 +6,13 @@
 # network, /etc/nginx and /run. tests/agent/services.bats has hosts with systemd.
 
 load ../lib/mounts
+load ../lib/blocks
 own_replicas
 
-# block SECTION N: prints the N-th code block of that section of the page, for the mount and the replica of this test.
+# block NAME: prints that code block of the manual, for the mount and the replica of this test.
 block()
 {
-    awk -v section="## $1" -v wanted="$2" '
-        /^## / { is_here = $0 == section }
-        is_here && /^    / { count += !in_block; if (count == wanted) print substr($0, 5) }
-        { in_block = /^    / }' "$BATS_TEST_DIRNAME/../../docs/using/${PAGE:-deploying}.md" |
+    block_text "$1" |
         sed "s|/mnt/q|$A|g; s|^quorumctl \([a-z]\)|quorumctl --mount $A \1|; s|host1,host2,host3|127.0.0.1:${CLIENT_PORTS[1]}|" | grep .
 }
 
@@ -60,11 +58,11 @@ site() { echo "server { listen 80; $1 }" >nginx/sites-available/default; }
     mount_tree a 1
     wait_for 10 grep -q 'event=feature_level_raised' "$T/1/log"
     cd "$T"
-    follow 'The first time' 1
+    follow deploy-checkout
     [[ $(readlink nginx/sites-enabled/default) == /etc/nginx/* ]]
-    follow 'The first time' 2
+    follow deploy-first
 
-    PAGE=agents block 'The steps' 2 | grep -E '^(path|install|check) ' >watch
+    block agent-nginx | grep -E '^(path|install|check) ' >watch
     for i in 1 2 3 4 5; do
         start_host "$i"
         start_watch "$i"
@@ -72,35 +70,35 @@ site() { echo "server { listen 80; $1 }" >nginx/sites-available/default; }
     ctl 1 rollout wait -n 5 -w 60 /config/nginx
 
     site 'return 200 v2;'
-    run -0 follow 'Each deploy' 1
+    run -0 follow deploy-each
     [[ $output == *'web1 watches /config/nginx, as a canary'*'1 canary runs'*'5 hosts run'* ]]
     all_answer v2
     [ ! -e web5/etc/.git ]
     site 'sevrer_name example.org;'
-    run -3 follow 'Each deploy' 1
+    run -3 follow deploy-each
     [[ $output == *'web1 failed to apply'*'"sevrer_name" in /etc/nginx/sites-enabled/default:1'*'Rolled back'*'5 hosts run'* ]]
     all_answer v2
 
     site 'return 200 v3;'
     git -C nginx add .
     git -C nginx -c user.name=test -c user.email=test@example.org commit -qm 'third version'
-    follow 'In a pipeline' 1
+    follow pipeline-key
     export SECRETS='{"password": "sesame"}'
-    follow 'In a pipeline' 2
+    follow pipeline-step
     [[ $(ctl 1 log /config/nginx) == *'note: '*' third version' ]]
     all_answer v3
     site 'sevrer_name example.org;'
-    run -3 follow 'In a pipeline' 2
+    run -3 follow pipeline-step
     [[ $output == *'"sevrer_name" in /etc/nginx/sites-enabled/default:1'* ]]
 
     # The commands for a service that restarts.
     good=$(ctl 1 --json rollout status /config/nginx | jq '.paths[0].zxid')
-    in_batches() { bash -ec "$(block 'A service that restarts' "$1" | sed "s/app/nginx/g; s/30s/100ms/; s/yesterday/$good/")" 2>&1; }
+    in_batches() { bash -ec "$(block "$1" | sed "s/app/nginx/g; s/30s/100ms/; s/yesterday/$good/")" 2>&1; }
     site 'return 200 v4;'
-    run -0 in_batches 1
+    run -0 in_batches deploy-batches
     [[ $output == *'pausing'*'before batch 5'*'5 hosts run'* ]]
     all_answer v4
-    run -0 in_batches 2
+    run -0 in_batches deploy-batches-back
     [[ $output == *'pausing'*'before batch 5'*'5 hosts run'* ]]
     all_answer v3
 }

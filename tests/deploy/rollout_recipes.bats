@@ -45,10 +45,10 @@ start_watch()
     WATCHERS[$1]=$!
 }
 
-# watch_as N SECTION: runs, as host N, the watch file from that section of agents.md.
+# watch_as N NAME: runs, as host N, the watch file in that block of the manual.
 watch_as()
 {
-    ROOT=$T/web$1 PAGE=agents recipe "$2" 1 >"$T/watch$1.conf"
+    ROOT=$T/web$1 recipe "$2" >"$T/watch$1.conf"
     start_watch "$1" "quorumctl --mount $A watch --file $T/watch$1.conf"
 }
 
@@ -246,7 +246,7 @@ exec dnsmasq --conf-file="\$ROOT/etc/dnsmasq.d/options.conf" --pid-file="\$ROOT/
     --listen-address=127.0.0.1 --bind-interfaces --no-resolv --no-hosts --log-facility="\$ROOT/dnsmasq.log"
 SCRIPT
     echo 'address=/db.example/192.0.2.7' >"$A/config/dnsmasq.conf"
-    watch_as 1 'A service that needs a restart'
+    watch_as 1 agent-restart
     hosts_have 1 /config
     resolves db.example 192.0.2.7
     printf 'address=/db.example/192.0.2.8\ninterface=missing0\n' >"$A/config/dnsmasq.conf"
@@ -264,7 +264,7 @@ SCRIPT
         exec 9<> <(:); while :; do read -r -t 0.05 -u 9; done' "$T/web1"
     wait_for 10 test -s "$T/web1/run/app.pid"
     echo '{"v": 1}' >"$A/config/app.json"
-    watch_as 1 'A service that knows only SIGHUP'
+    watch_as 1 agent-sighup
     wait_for 10 grep 1 "$T/web1/loaded"
     echo '{"v": ' >"$A/config/app.json"
     run -3 ctl 1 rollout wait --undo -w 30 /config

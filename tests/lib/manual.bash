@@ -5,7 +5,7 @@
 # Replica I has its /etc and /var below $T/I, and is the only unit that `systemctl` knows there, unless the test defines
 # `other_unit VERB UNIT...`.
 #
-#   write_configs 3;  lay_out 1 2 3;  start_replicas;  PAGE=operations on 1 Shrinking 1
+#   write_configs 3;  lay_out 1 2 3;  start_replicas;  on 1 shrink
 
 load ../lib/recipes
 
@@ -22,11 +22,11 @@ lay_out()
     done
 }
 
-# on I SECTION N [SED-SCRIPT]: runs a block of $PAGE on the host of replica I, after the script has replaced its examples.
+# on I NAME [SED-SCRIPT]: runs a block of the manual on the host of replica I, after the script has replaced its examples.
 on()
 {
     local HOST=$1 commands
-    commands=$(A=/mnt/q ROOT=$T/$1 recipe "$2" "$3" | sed "${4:-}")
+    commands=$(A=/mnt/q ROOT=$T/$1 recipe "$2" | sed "${3:-}")
     [ -n "$commands" ]
     eval "$commands"
 }

@@ -1,24 +1,15 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Reads the commands and settings of docs/using/recipes.md, or of the page $PAGE: `load ../lib/recipes` after ../lib/mounts.
+# Runs the commands and settings of the manual in a test's directories: `load ../lib/recipes` after ../lib/mounts.
 
-# recipe SECTION N [MOUNT]: prints the N-th code block of that section, or fails. The paths in the block are rewritten:
-# it uses MOUNT, and finds /etc, /run and /var below $ROOT or $T. The section '' is the text before the first one.
-recipe()
-{
-    awk -v section="## $1" -v wanted="$2" '
-        BEGIN { is_here = section == "## " }
-        /^## / { is_here = $0 == section }
-        is_here && /^    / { count += !in_block; if (count == wanted) print substr($0, 5) }
-        { in_block = /^    / }' "$BATS_TEST_DIRNAME/../../docs/using/${PAGE:-recipes}.md" |
-        sed "s|/mnt/q|${3:-$A}|g; s, /\(etc\|run\|var\)/, ${ROOT:-$T}/\1/,g" | grep .
-}
+load ../lib/blocks
 
-# lock_recipe SECTION N [MOUNT]: the same for docs/reference/locks.md.
-lock_recipe() { PAGE=../reference/locks recipe "$@"; }
+# recipe NAME [MOUNT]: prints that code block, or fails. The paths in the block are rewritten: it uses MOUNT, and finds /etc,
+# /run and /var below $ROOT or $T.
+recipe() { block_text "$1" | sed "s|/mnt/q|${2:-$A}|g; s, /\(etc\|run\|var\)/, ${ROOT:-$T}/\1/,g" | grep .; }
 
-# follow SECTION N [MOUNT]: runs that block in this shell.
+# follow NAME [MOUNT]: runs that block in this shell.
 follow()
 {
     local commands

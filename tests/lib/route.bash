@@ -5,6 +5,7 @@
 # on which they run. host1 also stands for the reader's own machine. Root's home is /srv/admin.
 
 load ../lib/cluster
+load ../lib/blocks
 load ../lib/packages
 load ../lib/podman
 load ../lib/machines
@@ -38,17 +39,11 @@ walk()
     done < <(sed "${2:-}" <<<"$commands")
 }
 
-# guide N PAGE SECTION [NUMBER [SED-SCRIPT]]: runs a block of that section on machine N, by default the first.
+# guide N NAME [SED-SCRIPT]: runs a block of the manual on machine N.
 guide()
 {
     local commands
-    commands=$(awk -v section="## $3" -v wanted="${4:-1}" '
-        /^## / { is_here = $0 == section }
-        /^```$/ { is_fenced = 0 }
-        is_here && (is_fenced || /^    /) { count += !in_block; if (count == wanted) print }
-        { in_block = is_fenced || /^    / }
-        /^```sh/ { is_fenced = 1 }
-        BEGIN { is_here = section == "## " }' "$GUIDES/$2.md" | sed "${5:-}" | grep .)
+    commands=$(block_text "$2" | sed "${3:-}" | grep .)
     type_at "$1" "$commands" </dev/null
 }
 

@@ -14,15 +14,13 @@ load ../lib/machines
 load ../lib/recipes
 
 # shellcheck disable=SC2034 # recipes.bash reads it
-PAGE=script-locks
 
-block() { ROOT=/. recipe "$1" "$2" /mnt/q; }
 
 # The job works in another process group, and needs a second to end. It beats into a file that all machines share.
 set_up_host()
 {
     local options
-    options=$(block Outages 1 | sed -n 's/^OPTIONS=//p')
+    options=$(block_text lock-options | sed -n 's/^OPTIONS=//p')
     new_machine "$1" --volume /mnt/beats:/srv/beats
     on_disk "$1" <<SCRIPT
 (umask 077; echo '$(at 1 quorumctl key add "m$1")' >/etc/quorumfs/host.key)
@@ -34,7 +32,7 @@ else
     echo '10.78.0.1 /mnt/q quorumfs $options,_netdev 0 0' >/etc/fstab
 fi
 cat >/usr/local/bin/nightly <<'NIGHTLY'
-$(block 'One at a time' 2 | sed 's|^backup;|timeout 1h /usr/local/bin/backup;|')
+$(block_text mkdir-job | sed 's|^backup;|timeout 1h /usr/local/bin/backup;|')
 NIGHTLY
 cat >/usr/local/bin/backup <<'BACKUP'
 #!/bin/bash
@@ -48,7 +46,7 @@ BACKUP
 chmod +x /usr/local/bin/nightly /usr/local/bin/backup
 rm -f /etc/cron.d/* /etc/crontab
 sed -i /pam_loginuid/d /etc/pam.d/cron
-echo '$(lock_recipe 'A quiet script' 2 /mnt/q | sed 's/^0 3 \* \* \*/@reboot/')' >/etc/cron.d/nightly
+echo '$(block_text quiet-cron | sed 's/^0 3 \* \* \*/@reboot/')' >/etc/cron.d/nightly
 SCRIPT
 }
 
@@ -75,7 +73,7 @@ SCRIPT
     boot 2 3
     wait_for 120 at 2 mountpoint /mnt/q
     wait_for 120 at 3 mountpoint /mnt/q
-    at 2 sh -ec "$(block '' 1)"
+    at 2 sh -ec "$(block_text lock-directory)"
 }
 
 teardown_file()

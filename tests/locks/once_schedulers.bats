@@ -41,14 +41,14 @@ JOB
 chmod +x /usr/local/bin/{backup,after}
 touch /var/log/{cron,timer}{,.calls} /var/log/dumps
 cat >/etc/cron.d/backup <<'FILE'
-$(PAGE=script-locks recipe 'Once on any host' 1 /mnt/q |
+$(recipe once-cron /mnt/q |
         sed "/^0 3/{s//* */; s/ root / root sleep $(($1 == 3 ? LATE_S : 0)); /; s,\$, >>/var/log/cron.calls 2>\&1; after \$?,}")
 FILE
 cat >/etc/systemd/system/backup.timer <<'FILE'
-$(PAGE=../reference/once recipe Timers 1 /mnt/q | sed "s,03:00,*:*:0\nAccuracySec=1ms\nRandomizedDelaySec=4,")
+$(recipe once-timer /mnt/q | sed "s,03:00,*:*:0\nAccuracySec=1ms\nRandomizedDelaySec=4,")
 FILE
 cat >/etc/systemd/system/backup.service <<'FILE'
-$(PAGE=../reference/once recipe Timers 2 /mnt/q | sed "/^ExecStart/{s/1d/$TIMER_S/; s/backup.runs/timer.runs/; s/\$/ timer $TIMER_S/}")
+$(recipe once-service /mnt/q | sed "/^ExecStart/{s/1d/$TIMER_S/; s/backup.runs/timer.runs/; s/\$/ timer $TIMER_S/}")
 ExecStopPost=printenv EXIT_STATUS
 StandardOutput=append:/var/log/timer.calls
 FILE
@@ -81,7 +81,7 @@ SCRIPT
         wait_for 120 has_booted "$i"
         at 1 quorumctl key add "m$i" | at "$i" quorumctl join --key - 10.78.0.1 /mnt/q
     done
-    at 1 sh -ec "$(PAGE=script-locks recipe '' 1 /mnt/q)"
+    at 1 sh -ec "$(recipe lock-directory /mnt/q)"
     for i in 1 2 3; do
         schedule "$i"
     done

@@ -7,19 +7,18 @@ load ../lib/mounts
 load ../lib/recipes
 
 : "${REPLICAS:=1}"
-PAGE=script-locks
 
 setup()
 {
     mounts_setup
     PATH=$T/bin:$QUORUMFS_BIN:$PATH
-    follow '' 1
+    follow lock-directory
     sync "$A" "$B"
     mkfifo "$T/end"
-    lock_recipe 'A quiet script' 1 | script nightly
-    lock_recipe 'A quiet script' 1 "$B" | script nightly-b
-    recipe 'One at a time' 2 | script short
-    recipe 'One at a time' 2 "$B" | script short-b
+    recipe quiet-script | script nightly
+    recipe quiet-script "$B" | script nightly-b
+    recipe mkdir-job | script short
+    recipe mkdir-job "$B" | script short-b
     script backup <<'SCRIPT'
 #!/bin/sh
 echo run >>"$T/runs"
@@ -31,7 +30,7 @@ SCRIPT
 start_by_cron()
 {
     local command
-    read -r _ _ _ _ _ _ command < <(lock_recipe 'A quiet script' 2)
+    read -r _ _ _ _ _ _ command < <(recipe quiet-cron)
     LASTS=1 in_background setsid sh -c "exec $T/bin/${command#/usr/local/bin/}"
     GROUP=$!
     wait_for 10 has "$T/runs" run
@@ -40,10 +39,10 @@ start_by_cron()
 
 @test "the lock of a killed script stays while its job runs, and then a waiting script gets it" {
     start_by_cron
-    follow 'Seeing the holder' 1 "$B" | grep "^backup  *made .* $(uname -n) $GROUP nightly$"
+    follow lock-holders "$B" | grep "^backup  *made .* $(uname -n) $GROUP nightly$"
     kill -9 "$GROUP"
     wait "$GROUP" || true
-    in_background setsid sh -c 'sleep() { : >"$T/waits"; command sleep "$1"; }; '"$(lock_recipe Waiting 1 "$B")"
+    in_background setsid sh -c 'sleep() { : >"$T/waits"; command sleep "$1"; }; '"$(recipe mkdir-wait "$B")"
     local waiter=$!
     wait_for 10 test -e "$T/waits"
     run -75 setsid -w nightly-b
@@ -56,7 +55,7 @@ start_by_cron()
 
 @test "the end of a job whose lock was broken leaves the next holder's lock alone" {
     start_by_cron
-    follow 'Breaking a lock' 1 "$B"
+    follow lock-break "$B"
     mkdir "$B/locks/backup" # in the group of this test
     kill -- "-$GROUP"
     wait_for 10 is_figure "$A" kept_nodes 0
@@ -66,7 +65,7 @@ start_by_cron()
 
 # bats test_tags=large
 @test "parentheses hold a lock in a shell with job control" {
-    LASTS=1 in_background setsid bash -c "set -m; $(lock_recipe 'Locks in scripts' 1); true"
+    LASTS=1 in_background setsid bash -c "set -m; $(recipe mkdir-at-prompt); true"
     wait_for 10 has "$T/runs" run
     run -75 setsid -w nightly
     echo >"$T/end"
@@ -76,14 +75,14 @@ start_by_cron()
 @test "the scripts release their lock for a caller that lives on, and return the job's status" {
     script backup <<<$'#!/bin/sh\nexit 7'
     run -7 nightly
-    run -7 sh -c "$(lock_recipe Waiting 1 | sed s/=600/=1/)"
+    run -7 sh -c "$(recipe mkdir-wait | sed s/=600/=1/)"
     run -7 short
     run -7 short
     run -7 nightly
 }
 
 @test "quorumctl runs the job under a lock" {
-    lock_recipe 'Without stop_jobs' 1 | sed "s|quorumctl|& --server $(servers)|" | sh -e
+    recipe lock-without-mount | sed "s|quorumctl|& --server $(servers)|" | sh -e
     has "$T/runs" run
 }
 
@@ -91,9 +90,9 @@ start_by_cron()
 save_recipes()
 {
     local command
-    command=$(recipe 'One at a time' 1)
+    command=$(recipe flock-job)
     printf '#!/bin/sh\n%s\n' "${command/\/usr\/local\/bin\//}" | script flocked
-    read -r _ _ _ _ _ _ command < <(recipe 'Once on any host' 1 | grep -v ^PATH=)
+    read -r _ _ _ _ _ _ command < <(recipe once-cron | grep -v ^PATH=)
     # It is about noon in this zone, so the day does not end during the test.
     command="TZ=XXX$(($(date -u +%-H) - 12)) ${command/once/once --per 1d}"
     printf '#!/bin/sh\n%s\n' "${command/\/usr\/local\/bin\//}" | script daily
@@ -131,7 +130,7 @@ all_fail()
     [ -z "$output" ]
     has "$T/runs" run run run
     : >"$A/locks/free.lock"
-    run -0 follow 'Seeing the holder' 1
+    run -0 follow lock-holders
     [ "${#lines[@]}" = 3 ]
     [[ ${lines[1]} == "backup  "*"made "*" $(uname -n) $group nightly-b" ]]
     [[ ${lines[2]} == "backup.lock  holds  flock "*" $(uname -n) "* ]]
@@ -162,7 +161,7 @@ all_fail()
     ((status != 0 && status != 75))
     [[ $output == *'/mine: '* ]]
     wait_for 10 lists "$A/locks"
-    run -1 setsid -w sh -c "$(lock_recipe Waiting 1 | sed s/=600/=2/)"
+    run -1 setsid -w sh -c "$(recipe mkdir-wait | sed s/=600/=2/)"
     [[ $output == *'/mine: '* ]]
     [ ! -e "$T/runs" ]
 }
@@ -177,7 +176,7 @@ all_fail()
     run -75 setsid -w nightly
     run -75 setsid -w nightly-b
     for mount in "$A" "$B"; do
-        run -1 setsid -w sh -c "$(lock_recipe Waiting 1 "$mount" | sed s/=600/=1/)"
+        run -1 setsid -w sh -c "$(recipe mkdir-wait "$mount" | sed s/=600/=1/)"
     done
     rm "$T/bin/mkdir"
     sync "$A"
@@ -215,7 +214,7 @@ SCRIPT
 # bats test_tags=large
 @test "a job that finds the lock taken can log the holder" {
     local command
-    read -r _ _ _ _ _ _ command < <(lock_recipe 'Why did a job not run?' 1 | grep -v ^PATH=)
+    read -r _ _ _ _ _ _ command < <(recipe flock-cron | grep -v ^PATH=)
     script logger <<<$'#!/bin/sh\ncat >"$T/journal"'
     LASTS=1 in_background setsid sh -c "${command/\/usr\/local\/bin\//}"
     wait_for 10 has "$T/runs" run
@@ -250,10 +249,10 @@ SCRIPT
 # bats test_tags=large
 @test "the guide's record is one that the command continues, and its check passes after a run" {
     save_recipes
-    recipe 'Once on any host' 2 | sed s/2027/2020/g | tee "$T/shown" >"$A/cron/backup.runs"
-    run -1 follow 'Once on any host' 3
+    recipe once-record | sed s/2027/2020/g | tee "$T/shown" >"$A/cron/backup.runs"
+    run -1 follow once-check
     daily
-    follow 'Once on any host' 3
+    follow once-check
     sync "$A"
     head -n 3 "$A/cron/backup.runs" | cmp - "$T/shown"
 }

@@ -143,8 +143,7 @@ enter()
 # bats test_tags=large
 @test "in an outage, each recipe of the manual fails with a message" {
     load ../lib/recipes
-    block() { PAGE=script-locks recipe "$1" "$2" MOUNT; }
-    printf '%s\0%s\0%s' "$(block 'One at a time' 1)" "$(block 'One at a time' 2)" "$(lock_recipe 'A quiet script' 1 MOUNT)" \
+    printf '%s\0%s\0%s' "$(recipe flock-job MOUNT)" "$(recipe mkdir-job MOUNT)" "$(recipe quiet-script MOUNT)" \
         >"$T/recipes"
     play outage_is_loud
 }

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The recipes of docs/using/recipes.md. Their commands and settings are read from that page.
+# The recipes of docs/using/recipes.md and docs/reference/programs.md. Their commands and settings are read from those pages.
 #
 # bats file_tags=large
 
@@ -28,11 +28,11 @@ two_hosts()
     two_hosts
     PORT=$(free_ports 1)
     mkdir "$B/dns"
-    recipe dnsmasq 1 "$B" >"$T/etc/dnsmasq.conf"
+    recipe dnsmasq-conf "$B" >"$T/etc/dnsmasq.conf"
     in_background dnsmasq --keep-in-foreground --conf-file="$T/etc/dnsmasq.conf" --port="$PORT" --pid-file= \
         --listen-address=127.0.0.1 --bind-interfaces --no-resolv --no-hosts --log-facility="$T/dnsmasq.log"
     wait_for 10 resolves db.example ''
-    follow dnsmasq 2
+    follow dnsmasq-hosts
     wait_for 10 resolves db.example 192.0.2.7
     echo '192.0.2.8 db.example' >"$A/dns/.db"
     mv "$A/dns/.db" "$A/dns/db"
@@ -67,7 +67,7 @@ make_repository()
     make_repository
     git init -q --bare "$A/plain.git"
     run ! git -C "$T/work" push -q "$A/plain.git" main
-    recipe git 1 | sed 's/48m/1m/' | sh -e
+    recipe git-large | sed 's/48m/1m/' | sh -e
     git -C "$T/work" push -q "$A/repo.git" main
     sync "$B"
     git -C "$B/repo.git" gc -q
@@ -78,7 +78,7 @@ make_repository()
 
 @test "GnuPG signs on two hosts in turn with one key ring, without /run/user" {
     two_hosts
-    follow GnuPG 1
+    follow gnupg-sockets
     mkdir "$T/home-a" "$T/home-b"
     # The gpg agents are killed when this pid namespace ends.
     T=$T timeout 120 unshare --mount --pid --fork --kill-child --mount-proc bash -ex <<'SCRIPT'
@@ -95,7 +95,7 @@ SCRIPT
 
 @test "Samba saves files that are not executable, and serves those of another host" {
     two_hosts
-    start_samba "$A" "$(recipe Samba 1)"
+    start_samba "$A" "$(recipe samba-share)"
     echo saved >"$T/text"
     smb "lcd $T; put text"
     sync "$B"
@@ -115,7 +115,7 @@ SCRIPT
     echo new >"$T/app.conf"
     printf '%s ansible_connection=local ansible_python_interpreter=/usr/bin/python3 ansible_remote_tmp=%s\n' \
         a "$T/tmp" b "$T/tmp" >"$T/hosts"
-    recipe Ansible 1 "$T/{{ inventory_hostname }}" >"$T/play.yml"
+    recipe ansible-play "$T/{{ inventory_hostname }}" >"$T/play.yml"
     echo "    - ansible.builtin.raw: grep -x new $T/{{ inventory_hostname }}/app.conf" >>"$T/play.yml"
     ANSIBLE_PIPELINING=1 LC_ALL=C.UTF-8 timeout 120 ansible-playbook -i "$T/hosts" "$T/play.yml" </dev/null
     [ "$(ctl 1 get /app.conf)" = new ]
@@ -135,8 +135,8 @@ indexed()
     sync "$B"
     printf 'PRUNEFS="NFS afs"\n' >"$T/etc/updatedb.conf"
     [ "$(indexed)" = 3 ]
-    follow updatedb 1
-    follow updatedb 1
+    follow updatedb
+    follow updatedb
     grep -x 'PRUNEFS="fuse.quorumfs NFS afs"' "$T/etc/updatedb.conf"
     [ "$(indexed)" = 1 ]
 }
@@ -150,13 +150,13 @@ new_certificate()
 # start_proxy N: starts nginx with the certificate of the current directory, and its agent.
 start_proxy()
 {
-    local root=$T/proxy$1 section='Certificates for several proxies'
+    local root=$T/proxy$1
     install -D -m 600 site.pem "$root/etc/nginx/site.pem"
     echo "pid $root/pid; events {} http { access_log off; server { listen 127.0.0.1:${PROXY_PORTS[$1]} ssl;
         ssl_certificate site.pem; ssl_certificate_key site.pem; } }" >"$root/etc/nginx/nginx.conf"
     in_background nginx -e "$root/log" -c "$root/etc/nginx/nginx.conf" -g 'daemon off;'
     wait_for 10 test -s "$root/pid"
-    ROOT=$root recipe "$section" 2 "$(mount_of "$1")" | sed "s|= nginx |&-e $root/log -c $root/etc/nginx/nginx.conf |" >"$root/watch"
+    ROOT=$root recipe certificate-watch "$(mount_of "$1")" | sed "s|= nginx |&-e $root/log -c $root/etc/nginx/nginx.conf |" >"$root/watch"
     in_background quorumctl watch --file "$root/watch" --name "proxy$1" >>"$T/proxy$1.log" 2>&1
 }
 
@@ -169,7 +169,6 @@ proxies_show()
 }
 
 @test "two proxies take a renewed certificate, and refuse one with another key" {
-    local section='Certificates for several proxies'
     two_hosts
     wait_for 10 grep -q event=feature_level_raised "$T/1/log"
     read -ra PROXY_PORTS <<<"$(free_ports 2)"
@@ -177,27 +176,27 @@ proxies_show()
     ctl 1 create --dir /config
     ctl 1 history --keep 30d /config
     new_certificate first
-    recipe "$section" 1 | sed 's/ deploy /&--no-hosts /' | sh -e
+    recipe certificate-deploy | sed 's/ deploy /&--no-hosts /' | sh -e
     prints 600 stat -c %a "$A/config/site.pem"
     start_proxy 0
     start_proxy 1
     ctl 1 rollout wait -n 2 -w 30 /config/site.pem
     new_certificate second
-    follow "$section" 1
+    follow certificate-deploy
     wait_for 10 proxies_show second
     mv privkey.pem previous.pem
     new_certificate third
     mv previous.pem privkey.pem
-    run -3 follow "$section" 1
+    run -3 follow certificate-deploy
     proxies_show second
     prints 600 stat -c %a proxy1/etc/nginx/site.pem
 }
 
 @test "a standby daemon gets the state that the active one has never closed" {
-    local section='The state of a standby daemon' name active
+    local name active
     start_ensemble 1
     for name in a b; do
-        mount_with "$name" -o "$(recipe "$section" 1)" "unix:$T/1/sock"
+        mount_with "$name" -o "$(recipe standby-option)" "unix:$T/1/sock"
     done
     script app <<'SCRIPT'
 #!/bin/sh
@@ -207,10 +206,10 @@ echo leased >&3
 exec sleep infinity
 SCRIPT
     echo vacant >"$A/app.state"
-    in_background sh -c "exec $(recipe "$section" 2)"
+    in_background sh -c "exec $(recipe standby-daemon)"
     active=$!
     wait_for 10 has "$T/found" vacant
-    in_background sh -c "exec $(recipe "$section" 2 "$B")"
+    in_background sh -c "exec $(recipe standby-daemon "$B")"
     wait_for 10 has "$B/app.state" leased
     has "$T/found" vacant
     kill -9 "$active"
@@ -225,13 +224,13 @@ visit()
 }
 
 @test "a PHP session counts each request, whichever host gets it" {
-    local section='Sessions behind a load balancer' name i visitors=()
+    local name i visitors=()
     two_hosts
     ctl 1 key add web --output "$T/etc/host.key"
     for name in web0 web1; do
         MOUNTS=("$name" "${MOUNTS[@]}")
-        recipe "$section" 1 | sed "s|/mnt/sessions|$T/$name|; s|/etc/quorumfs|$T/etc|; s|host1,host2,host3|$(servers)|" | sh -e 3>&- 8>&-
-        recipe "$section" 2 | sed "s|/mnt/sessions|$T/$name|" >"$T/$name.ini"
+        recipe sessions-mount | sed "s|/mnt/sessions|$T/$name|; s|/etc/quorumfs|$T/etc|; s|host1,host2,host3|$(servers)|" | sh -e 3>&- 8>&-
+        recipe sessions-php | sed "s|/mnt/sessions|$T/$name|" >"$T/$name.ini"
     done
     for i in 1 2 3 4 5 6; do
         prints "$i" visit "web$((i % 2))"

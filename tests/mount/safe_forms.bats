@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2016
 # SPDX-License-Identifier: Apache-2.0
 #
-# The lines of docs/using/mounts.md, "Writing from scripts", and the barriers that we ship. tests/coreutils.sh repeats the forms
+# The lines of docs/using/sharing-files.md, "Writing from scripts", and the barriers that we ship. tests/coreutils.sh repeats the forms
 # with uutils and busybox.
 #
 # bats file_tags=large
@@ -24,7 +24,7 @@ setup()
 run_form()
 {
     local form
-    form=$(PAGE=mounts recipe 'Writing from scripts' 1 | sed -n "$1p" | grep report)
+    form=$(recipe safe-forms | sed -n "$1p" | grep report)
     printf '#!/bin/sh\n%s\n' "$2" | script report
     (cd "$A/d" && dash -c "$form")
 }

@@ -16,9 +16,6 @@ load ../lib/recipes
 SERVERS=10.78.0.1,10.78.0.2,10.78.0.3
 MIRROR=,mirror=/var/lib/quorumfs-mirror/q
 
-# manual SECTION N: prints that block of the manual.
-manual() { PAGE=mounts recipe "$1" "$2" /mnt/q; }
-
 set_up_replica()
 {
     on_disk "$1" <<SCRIPT
@@ -47,7 +44,7 @@ set_up_host()
 (umask 077; echo '$(at 1 quorumctl key add "m$1")' >/etc/quorumfs/mount.key)
 mkdir /mnt/q /etc/systemd/system/nginx.service.d
 echo 'pid /run/nginx.pid; events {} http { include /mnt/q/nginx/*.conf; }' >/etc/nginx/nginx.conf
-echo '$(manual Order 1)' >/etc/systemd/system/nginx.service.d/tree.conf
+echo '$(block_text service-needs-mount)' >/etc/systemd/system/nginx.service.d/tree.conf
 printf '%s\n' MOUNTPOINT=/mnt/q WATCH=/nginx 'CHECK=nginx -t -q' 'EXEC=systemctl try-reload-or-restart nginx' >/etc/quorumfs/watches/nginx
 printf '%s\n' 'AuthorizedKeysFile /mnt/q/ssh/%u' 'UsePAM no' 'HostKey /etc/ssh/ssh_host_ed25519_key' >/etc/ssh/sshd_config
 usermod --password '*' root
@@ -214,10 +211,10 @@ path_units_work()
     at 1 sh -c 'mkdir /mnt/q/site; touch /mnt/q/site/page /mnt/q/app.conf'
     for i in 4 5; do
         on_disk "$i" <<SCRIPT
-echo '$(manual 'Path units' 1)' >/etc/systemd/system/app.path
+echo '$(block_text path-unit)' >/etc/systemd/system/app.path
 printf '%s\n' '[Service]' 'ExecStart=cp /mnt/q/app.conf /run/seen' >/etc/systemd/system/app.service
 systemctl enable app.path
-echo '$(manual 'Path units' 2)' >>/etc/fstab
+echo '$(block_text bind-in-fstab)' >>/etc/fstab
 SCRIPT
     done
     for text in first second; do

@@ -10,38 +10,37 @@ load ../lib/cluster
 load ../lib/packages
 load ../lib/podman
 load ../lib/machines
-load ../lib/recipes
+load ../lib/blocks
 
-export PAGE=discovery
+# Adapts a block to the packages and the addresses of these machines.
+adapt() { sed 's,/usr/local/share,/usr/share,; s/192.0.2.2/10.78.0.3/; s/192.0.2.10/10.78.0.10/; s/192.0.2.1/10.78.0.2/'; }
+block() { block_text "$1" | adapt | grep .; }
 
-# block SECTION N: a block of the page, for the packages and the addresses of these machines.
-block() { ROOT=/. recipe "$1" "$2" /mnt/q | sed 's,/usr/local/share,/usr/share,; s/192.0.2.2/10.78.0.3/; s/192.0.2.10/10.78.0.10/; s/192.0.2.1/10.78.0.2/'; }
-
-# enter MACHINE SECTION N: runs the commands of the block. `shows` also compares their output with the page.
-enter() { at "$1" bash -ec "$(block "$2" "$3" | sed -n 's/^[a-z0-9]*# //p' | grep . || echo false)"; }
-shows() { prints "$(block "$2" "$3" | grep -v '^[a-z0-9]*# ')" enter "$@"; }
+# enter MACHINE NAME: runs the commands of the block. `shows` also compares their output with the page.
+enter() { at "$1" bash -ec "$(block "$2" || echo false)"; }
+shows() { prints "$(block_output "$2" | adapt)" enter "$@"; }
 
 set_up_backend()
 {
     at "$1" sh -ec 'mkdir /srv/app; hostname >/srv/app/index.html'
-    block 'Register a backend' 1 | sed 's,/usr/local/bin/app --port,busybox httpd -f -h /srv/app -p,' |
+    block backend-unit | sed 's,/usr/local/bin/app --port,busybox httpd -f -h /srv/app -p,' |
         at "$1" tee /etc/systemd/system/app.service
-    block 'Register a backend' 2 | sed "s/10.78.0.2/10.78.0.$1/" | at "$1" tee /etc/quorumfs/services/app
-    enter "$1" 'Register a backend' 3
+    block backend-settings | sed "s/10.78.0.2/10.78.0.$1/" | at "$1" tee /etc/quorumfs/services/app
+    enter "$1" backend-start
 }
 
 set_up_proxy()
 {
-    local section port
-    for section in nginx HAProxy Prometheus; do
-        enter 1 "$section" 1
+    local proxy port
+    for proxy in nginx haproxy prometheus; do
+        enter 1 "$proxy-agent"
     done
-    wait_for 60 shows 1 nginx 2
+    wait_for 60 shows 1 nginx-list
     wait_for 60 at 1 ls /etc/haproxy-backends/.cfg /etc/prometheus-targets/.targets.yml
-    block nginx 3 | at 1 tee /etc/nginx/conf.d/app.conf
-    block HAProxy 2 | at 1 tee /etc/default/haproxy
-    block HAProxy 3 | at 1 tee -a /etc/haproxy/haproxy.cfg
-    block Prometheus 2 | at 1 tee /etc/prometheus/prometheus.yml
+    block nginx-site | at 1 tee /etc/nginx/conf.d/app.conf
+    block haproxy-options | at 1 tee /etc/default/haproxy
+    block haproxy-frontend | at 1 tee -a /etc/haproxy/haproxy.cfg
+    block prometheus-job | at 1 tee /etc/prometheus/prometheus.yml
     at 1 mkdir -p /run/haproxy # These machines do not run systemd-tmpfiles.
     at 1 systemctl start nginx haproxy prometheus
     at 1 tee /srv/client.py <"$BATS_TEST_DIRNAME/steady_client.py"
@@ -63,10 +62,10 @@ setup_file()
         wait_for 120 has_booted "$i"
         at 1 quorumctl key add "m$i" | at "$i" quorumctl join --key - 10.78.0.1 /mnt/q
     done
-    shows 2 'Before you start' 1
+    shows 2 backends-directory
     set_up_backend 2
     set_up_backend 3
-    wait_for 60 shows 2 'Register a backend' 4
+    wait_for 60 shows 2 backends-list
     set_up_proxy
 }
 
@@ -111,7 +110,7 @@ all_use()
     pause 10 # duration: the sessions of the backends
     all_use 'm2 m3'
     at 1 systemctl start quorumd
-    wait_for 60 shows 2 'Register a backend' 4
+    wait_for 60 shows 2 backends-list
     all_use 'm2 m3'
     run -1 at 1 grep -vx 'm[23]' /srv/answers.8001 /srv/answers.8002
 }
@@ -132,29 +131,29 @@ all_use()
 }
 
 @test "the queue's workers run without root, and a failed job is noticed and queued again" {
-    local PAGE=queues i
+    local i
     at 2 quorumctl create --lifetime lock /mnt/q/locks
     for i in 2 3; do
-        enter "$i" 'Before you start' 1
-        [ "$i" != 2 ] || enter 2 'Before you start' 2
-        block 'Start the workers' 1 | sed '/^User=/a Environment=RETRY_SECONDS=0' | at "$i" tee /etc/systemd/system/worker@.service
+        enter "$i" queue-install
+        [ "$i" != 2 ] || enter 2 queue-directory
+        block worker-unit | sed '/^User=/a Environment=RETRY_SECONDS=0' | at "$i" tee /etc/systemd/system/worker@.service
         at "$i" install /dev/stdin /usr/local/bin/convert <<'SCRIPT'
 #!/bin/sh
 read -r video
 [ "$video" != broken.mov ] || [ -e /mnt/q/repaired ] || exit 1
-echo "$USER $video $TRY" >>/mnt/q/jobs/converted
+echo "$USER $video $TRY" >>/mnt/q/queue/converted
 SCRIPT
     done
-    enter 2 'Failed jobs' 2
-    enter 2 'Add jobs' 1
+    enter 2 failed-check
+    enter 2 queue-put
     for i in 2 3; do
-        enter "$i" 'Start the workers' 2
+        enter "$i" worker-start
     done
-    wait_for 60 shows 2 'Failed jobs' 1
-    run -1 enter 2 'Failed jobs' 2
+    wait_for 60 shows 2 failed-list
+    run -1 enter 2 failed-check
     at 2 touch /mnt/q/repaired
-    enter 2 'Failed jobs' 3
-    wait_for 60 prints $'worker broken.mov 1\nworker holiday.mov 1' at 3 sort /mnt/q/jobs/converted
+    enter 2 failed-return
+    wait_for 60 prints $'worker broken.mov 1\nworker holiday.mov 1' at 3 sort /mnt/q/queue/converted
 }
 
 # terms LOG: prints the hosts that have led, in order, by the logs on their own disks. Fails if two have led together.
@@ -166,24 +165,23 @@ terms()
 # have_led LOG NAME...
 have_led() { wait_for 120 prints "${*:2}" terms "$1"; }
 
-# start_candidates SECTION N UNIT [SED-SCRIPT]: installs that block as the unit on both machines, and starts it on the first.
+# start_candidates NAME UNIT [SED-SCRIPT]: installs that block as the unit on both machines, and starts it on the first.
 start_candidates()
 {
     local i
     for i in 2 3; do
         at "$i" install /dev/stdin /usr/local/bin/scheduler <"$BATS_TEST_DIRNAME/leader_log.py"
-        block "$1" "$2" | sed "${4:-}" | at "$i" tee "/etc/systemd/system/$3.service"
+        block "$1" | sed "${3:-}" | at "$i" tee "/etc/systemd/system/$2.service"
         at "$i" systemctl daemon-reload
     done
-    at 2 systemctl start "$3"
+    at 2 systemctl start "$2"
 }
 
 @test "two leaders never run together through a kill, a hang, a cut and an outage" {
-    local PAGE=election
-    start_candidates 'Start the candidates' 1 scheduler '/^KillMode/a StandardError=journal\nStandardOutput=append:/srv/led'
+    start_candidates elect-unit scheduler '/^KillMode/a StandardError=journal\nStandardOutput=append:/srv/led'
     have_led led m2
-    enter 3 'Start the candidates' 2
-    [[ $(enter 2 'Start the candidates' 3) =~ ^m2\ [0-9]+\ [0-9]+$ ]]
+    enter 3 elect-start
+    [[ $(enter 2 elect-show) =~ ^m2\ [0-9]+\ [0-9]+$ ]]
     wait_for 60 at 1 sh -c 'quorumctl locks /scheduler | grep m3'
     at 2 systemctl kill --kill-who=main --signal=KILL scheduler
     have_led led m2 m3
@@ -203,13 +201,13 @@ start_candidates()
 }
 
 @test "a user without root leads, hands over when unhealthy, and registers a service" {
-    local PAGE=election i
+    local i
     for i in 2 3; do
         at "$i" useradd --uid 2901 scheduler
     done
     wait_for 60 at 2 quorumctl rm -r /scheduler
-    wait_for 60 enter 2 'Without root, or with files in the tree' 1
-    start_candidates 'Start the candidates' 1 scheduler \
+    wait_for 60 enter 2 elect-directory
+    start_candidates elect-unit scheduler \
         's, /scheduler , /mnt/q/scheduler ,; /^After/s,$,\nRequiresMountsFor=/mnt/q,; /^KillMode/a User=scheduler\nStandardError=journal\nStandardOutput=append:/srv/user'
     have_led user m2
     at 3 systemctl start scheduler
@@ -227,16 +225,16 @@ start_candidates()
 }
 
 @test "a floating address is never on two hosts, and a permanent one is refused" {
-    local PAGE=election i
+    local i
     for i in 2 3; do
-        enter "$i" 'A floating address' 1
+        enter "$i" address-install
         at "$i" install /dev/stdin /srv/leader_log.py <"$BATS_TEST_DIRNAME/leader_log.py"
         at "$i" systemd-run -p StandardOutput=append:/srv/held /srv/leader_log.py 10.78.0.10
     done
     run -2 at 2 quorumctl elect /address -- floating-address.sh 10.78.0.2/24 eth0
     [[ $output == *permanently* ]]
     run -2 at 2 floating-address.sh 10.78.0.10/24 eth0
-    start_candidates 'A floating address' 2 address 's,localhost/,localhost:8000/,'
+    start_candidates address-unit address 's,localhost/,localhost:8000/,'
     have_led held m2
     wait_for 20 prints m2 at 1 curl -sm 1 http://10.78.0.10:8000/
     at 3 systemctl start address

@@ -35,43 +35,46 @@ setup_file()
         ln -s /bin/true /usr/local/bin/backup; ln -s /bin/true /usr/local/bin/app; echo text | tee fullchain.pem >privkey.pem; mv ./*.pem ..'
     good=$(at 1 quorumctl --json rollout status /config/nginx | jq '.paths[0].zxid')
     edit() { type_at 1 'date "+# %N" >>nginx/nginx.conf'; }
-    guide 1 deploying 'The first time' 2
+    guide 1 deploy-first
     edit
-    guide 1 deploying 'Each deploy'
+    guide 1 deploy-each
     edit
-    guide 1 deploying Stages 1 's/--bake 2m/--bake 1s/'
-    guide 1 deploying 'In a pipeline'
+    guide 1 deploy-stages 's/--bake 2m/--bake 1s/'
+    guide 1 pipeline-key
     edit
-    guide 1 deploying 'In a pipeline' 2 's/printenv SECRETS | //; s/--secrets - //'
-    guide 1 deploying 'Rolling back' 2 "s/yesterday/$good/"
-    guide 1 history 'Enabling version history'
-    guide 1 history 'Who changed a file'
-    guide 1 history 'Restoring an earlier state' 1 "s/71/$good/"
-    guide 1 script-locks 'One at a time'
-    guide 1 script-locks 'One at a time' 2
-    guide 1 ../reference/locks 'A quiet script'
-    guide 1 ../reference/locks Waiting
-    guide 1 script-locks 'Seeing the holder'
-    guide 1 ../reference/locks 'Without stop_jobs'
-    guide 1 recipes 'Certificates for several proxies' 1 's/deploy/& --no-hosts/'
-    guide 1 recipes 'The state of a standby daemon' 2
-    guide 1 recipes git
-    guide 1 backups ''
-    guide 1 backups '' 2
+    guide 1 pipeline-step 's/printenv SECRETS | //; s/--secrets - //'
+    guide 1 deploy-back "s/yesterday/$good/"
+    guide 1 history-on s/shared/config/
+    guide 1 history-log s/shared/config/
+    guide 1 history-restore "s/66/$good/; s,shared,config/nginx,"
+    guide 1 flock-job
+    guide 1 mkdir-job
+    guide 1 quiet-script
+    guide 1 mkdir-wait
+    guide 1 lock-holders
+    guide 1 lock-without-mount
+    guide 1 certificate-deploy 's/deploy/& --no-hosts/'
+    guide 1 standby-daemon
+    guide 1 git-large
+    guide 1 snapshot-save
+    guide 1 snapshot-timer
     at 1 systemctl start quorumfs-snapshot
-    guide 1 backups 'Restoring a directory or file' 1 's,/etc/app,/config/site.pem,g'
-    guide 1 audit ''
-    guide 1 disasters 'Damaged data'
-    guide 1 security 'Replacing a key'
-    guide 1 mounts 'Mounting at boot'
-    guide 1 mounts 'Hosts with a replica'
+    guide 1 snapshot-restore-path 's,/app.conf,/config/site.pem,g'
+    guide 1 audit-lines
+    guide 1 verify
+    guide 1 key-replace
+    prints "$(block_output key-widen)" guide 1 key-widen
+    guide 1 key-widen-finish
+    guide 1 mount-by-hand
+    guide 1 join-replica
     # web1 leaves, and joins as the other two pages say.
-    leave() { at 4 rm /etc/quorumfs/host.{key,conf} && at 1 quorumctl key rm web1; }
-    leave
-    guide 1 agents 'The steps'
-    guide 4 agents 'The steps' 3
-    leave
-    guide 1 mounts "A host's key" 1 s/app1/web1/g
+    leave() { at 4 rm /etc/quorumfs/host.{key,conf} && at 1 quorumctl key rm "$1"; }
+    at 4 sh -c 'systemctl disable --now quorumfs@q && rm /etc/quorumfs/mounts/q'
+    leave web1-new
+    guide 1 agent-key
+    guide 4 agent-dry-run
+    leave web1
+    guide 1 join-with-key
     at 4 systemctl restart quorumfs-watch@nginx
     all_works guided
 }
@@ -168,7 +171,7 @@ SCRIPT
 @test "the manual's commands remove everything" {
     for i in 4 1; do
         at "$i" rm -f /etc/cron.d/job
-        guide "$i" installing 'Removing everything'
+        guide "$i" remove-everything
         prints '' at "$i" find /etc /var/lib /usr/local/{bin,sbin,share,lib/systemd} /sbin/ /mnt -maxdepth 4 \
             '(' -name '*quorum*' -o -path /mnt/q ')'
     done

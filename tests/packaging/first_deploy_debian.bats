@@ -21,7 +21,7 @@ setup_file()
 
 @test "with the packages and only IPv6, the page leads to a locked job and a deploy, which survive a reboot" {
     prints '' at 1 ip "-$((FAMILY == 6 ? 4 : 6))" -oneline address show scope global
-    guide 1 installing Packages
+    guide 1 install-packages
     start_the_replicas
     walk 567 s,/usr/local/share,/usr/share, # These steps need no mount.
     wait_for 20 answers hello

@@ -29,3 +29,24 @@ load ../lib/cluster
 @test "no guide names a release" {
     run -1 grep -E '(^|[^0-9.])0\.[1-9][0-9]*\.[0-9]+($|[^0-9.]|\.$|\. )' "$BATS_TEST_DIRNAME"/../../docs/using/*.md
 }
+
+@test "each name of a code block is used once" {
+    grep -rh '^<!-- block: ' "$BATS_TEST_DIRNAME/../../docs" | sort >"$T/names"
+    has_lines "$T/names" 50
+    prints '' uniq -d "$T/names"
+}
+
+# Copies the sources of the site, so that a test can break them.
+copy_manual()
+{
+    (cd "$BATS_TEST_DIRNAME/../.." && cp -R --parents README.md LICENSE docs packaging tests/clients/*.txt "$T")
+    cd "$T" || return 1
+}
+
+@test "the Markdown of each man page is up to date, and a change of either is noticed" {
+    copy_manual
+    prints '' packaging/site/man_pages.sh --check
+    echo .PP >>packaging/man/quorumd.8
+    echo text >>docs/man/quorumfs.8.md
+    prints '*quorumd.8.md: *make man-pages*quorumfs.8.md: *' packaging/site/man_pages.sh --check
+}

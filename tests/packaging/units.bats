@@ -1,8 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The packaged systemd units on a bad day: docs/using/mounts.md, "Mounting at boot" and "Order". boot.bats shuts whole
-# machines down.
+# The packaged systemd units on a bad day: docs/reference/joining.md, "The boot". boot.bats shuts whole machines down.
 #
 # bats file_tags=large
 
@@ -99,16 +98,15 @@ SCRIPT
 
 @test "the unit of the page on locks in scripts runs its job only with the lock, and frees the lock" {
     load ../lib/recipes
-    block() { lock_recipe "$1" 1 /mnt/q; }
     with_a_replica <<SCRIPT
 printf 'SERVERS=%s\\nMOUNTPOINT=/mnt/q\\n' "\$SOCKET" >/etc/quorumfs/mounts/q
-echo '$(block systemd)' >/etc/systemd/system/nightly.service
-echo '$(block 'A quiet script')' >/usr/local/bin/nightly
+echo '$(recipe quiet-unit /mnt/q)' >/etc/systemd/system/nightly.service
+echo '$(recipe quiet-script /mnt/q)' >/usr/local/bin/nightly
 echo 'ls /mnt/q/locks >>/run/runs' >/usr/local/bin/backup
 chmod +x /usr/local/bin/{nightly,backup}
 systemctl daemon-reload
 systemctl start quorumfs@q
-$(PAGE=script-locks recipe '' 1 /mnt/q)
+$(recipe lock-directory /mnt/q)
 systemctl start nightly
 await test ! -e /mnt/q/locks/backup
 mkdir /mnt/q/locks/backup

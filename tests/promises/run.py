@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""run.py SEED SECONDS [SUBJECT...]: checks the sentences of "Guarantees" in README.md on real mounts.
+"""run.py SEED SECONDS [SUBJECT...]: checks the promises of docs/guarantees.md on real mounts.
 
 The test runs in rounds. Each round has a new directory, and three phases:
 

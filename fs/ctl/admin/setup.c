@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * quorumctl setup: makes this host a replica of a new ensemble. The same command runs on each host. It writes the
- * configuration and the key (docs/using/operations.md, "A first ensemble"). It never replaces a file. setup_key.c
+ * configuration and the key (docs/reference/replicas.md, "A first ensemble"). It never replaces a file. setup_key.c
  * distributes the first host's key to the others.
  */
 #include <errno.h>
