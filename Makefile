@@ -175,6 +175,14 @@ compat-folder: ## make this feature level's data directory for tests/cluster/com
 	@$(parallel) all $(BUILD)/tests/cluster/free_ports
 	@tests/cluster/compat/make.sh
 
+site: ## build the manual as a web site in build/site
+	@packaging/deps.sh site
+	@packaging/site/build.sh build/site
+
+man-pages: ## convert the man pages into the Markdown of docs/man
+	@packaging/deps.sh man-pages
+	@packaging/site/man_pages.sh
+
 screenshot: ## make the manual's picture of the status page, with a demo of its own (PORT=2181)
 	@packaging/deps.sh test
 	@$(parallel) all
@@ -189,4 +197,4 @@ include packaging/make/rules.mk packaging/make/static.mk packaging/make/packages
 .SECONDARY:
 .SUFFIXES:
 .PHONY: all everything deps unit-programs objects fuzzers up down test check one unit sim sim-fleet sim-jobs sim-teeth mount-tests cluster-tests \
-	mixed-tests soak soak-faults soak-promises soak-stalls coverage format tidy analyze bench fuzz compat-folder screenshot help clean FORCE
+	mixed-tests soak soak-faults soak-promises soak-stalls coverage format tidy analyze bench fuzz compat-folder site man-pages screenshot help clean FORCE

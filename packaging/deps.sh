@@ -1,12 +1,12 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-#   deps.sh [run|build|unit|small|package|test|soak|bench|peers]
+#   deps.sh [run|build|unit|small|package|test|soak|bench|peers|site|man-pages]
 #
 # Installs the dependencies of quorumfs on Debian 12 or 13. Each level includes the ones before it; the default is
 # `test`, for `make check`. `small` is for `make test`, and `soak` for `make soak`. `peers` adds only the filesystems of
 # tests/bench/peers.sh to `build`, `package` only the packaging tools, and `unit` has only the compiler, the libraries and
-# cmocka. `bench` adds etcd and PHP to `test`.
+# cmocka. `bench` adds etcd and PHP to `test`. `site` and `man-pages` have only the tool of that target.
 # With QUORUMFS_CROSS, which `make ARCH=arm64` sets, it adds the compiler for that architecture and
 # unpacks its libraries in QUORUMFS_SYSROOT.
 # Prints and changes nothing if everything is installed. Installed servers are not started: tests start their own.
@@ -37,7 +37,7 @@ small="libcmocka-dev acl curl e2fsprogs faketime git iproute2 jq kmod nftables o
     xz-utils ${cross:+qemu-user}"
 # rust-coreutils puts its commands in /usr/lib/cargo/bin, so it replaces none of the system's.
 to_test="$small lld clang clang-format clang-tidy libclang-rt-dev shellcheck pyflakes3
-    chromium prometheus nginx-light gettext-base
+    mkdocs chromium prometheus nginx-light gettext-base
     lockfile-progs procmail rust-coreutils openssh-client openssh-server
     zookeeper python3-kazoo default-jre-headless ecj libcurator-recipes-java libnetty-java
     krb5-kdc krb5-admin-server
@@ -61,8 +61,10 @@ test) packages="$tools $to_build $to_package $to_test" ;;
 soak) packages="$tools $to_build $to_package $to_test $to_soak" ;;
 bench) packages="$tools $to_build $to_package $to_test bindfs" ;;
 peers) packages="$tools $to_build $peers" ;;
+site) packages=mkdocs ;;
+man-pages) packages=pandoc ;;
 *)
-    echo "deps.sh: '$1' is not one of run, build, unit, small, package, test, soak, bench, peers" >&2
+    echo "deps.sh: '$1' is not one of run, build, unit, small, package, test, soak, bench, peers, site, man-pages" >&2
     exit 2
     ;;
 esac

@@ -84,6 +84,7 @@ soak_runs()
         all | help | up | down | clean | format | bench | compat-folder | screenshot | soak) ;; # These check nothing,
         install | uninstall | deb | image | release | static-packages) ;;                       # and these only pack.
         one | unit) ;;                                                                          # parts of `test`
+        site | man-pages) ;;                                                                    # packaging/manual.bats checks these.
         *) grep -qE "^[^#]*(make|part) $target( |$)" .ci/run tests/soak.sh || { echo "nothing runs $target" && false; } ;;
         esac
     done

@@ -50,3 +50,15 @@ copy_manual()
     echo text >>docs/man/quorumfs.8.md
     prints '*quorumd.8.md: *make man-pages*quorumfs.8.md: *' packaging/site/man_pages.sh --check
 }
+
+# bats test_tags=large
+@test "the site has each page in its navigation and its search, and a broken anchor or a foreign image fails its build" {
+    copy_manual
+    packaging/site/build.sh site
+    for page in docs/*.md docs/*/*.md; do
+        grep -q " $page$" packaging/site/mkdocs.yml || { echo "the navigation lacks $page" && false; }
+    done
+    is_true 'any(.docs[]; .location == "docs/concepts.html#sessions")' site/search/search_index.json
+    printf '\n%s\n' '[a](concepts.md#nothing) ![b](https://example.org/b.png)' >>docs/glossary.md
+    fails 1 '*concepts.html#nothing leads to no section*b.png is loaded from another site*' packaging/site/build.sh site
+}
