@@ -106,11 +106,13 @@ void locks_grant(void)
 void locks_shorten_lease(void)
 {
     env.status.lease_until_ms = clock_boottime_ms() + LOCKS_LEASE_MS;
+    env.holds_lease = true;
 }
 
 void locks_wait(void)
 {
     size_t before = env.events.len;
+    env.holds_lease = false;
     RUN_UNTIL(env.events.len > before);
 }
 

@@ -13,8 +13,8 @@
 #include "tests/lib/mount_fixture.h"
 
 #define LOCKS_SESSION  77u
-#define LOCKS_TICKET   90u  /* later than the session */
-#define LOCKS_LEASE_MS 200u /* long enough for a busy machine */
+#define LOCKS_TICKET   90u /* later than the session */
+#define LOCKS_LEASE_MS 200u
 
 extern struct handle *locker; /* This process has opened `file` for reading and writing. */
 
@@ -59,7 +59,7 @@ void locks_commit(void);
 /* Delivers the event that grants LOCKS_TICKET. */
 void locks_grant(void);
 
-/* Makes the lease expire soon. */
+/* Makes the lease expire soon, but not before locks_wait, however slow the test is. */
 void locks_shorten_lease(void);
 
 /* Runs the loop until there is a new event. */

@@ -460,8 +460,8 @@ void client_status(const struct client *client, struct client_status *out)
 {
     (void)client;
     *out = env.status;
-    out->lease_valid =
-        out->lease_valid && (out->lease_until_ms == 0 || clock_boottime_ms() < out->lease_until_ms);
+    out->lease_valid = out->lease_valid && (out->lease_until_ms == 0 || env.holds_lease ||
+                                            clock_boottime_ms() < out->lease_until_ms);
 }
 
 /* ---- Instead of inval.c and device.c ---- */

@@ -94,6 +94,7 @@ struct mount_fixture {
     struct client_promise forgotten[FIXTURE_PUSHED_MAX];
     size_t forgotten_count;
     struct client_status status; /* a `lease_until_ms` of 0 means that the lease never ends */
+    bool holds_lease;            /* the lease outlasts `lease_until_ms` */
     enum err reclaim_err;
     size_t reclaims;
     struct client_promise reclaimed[FIXTURE_CALLS_MAX];
