@@ -329,7 +329,8 @@ follows_random_changes()
     rm "$T"/disk/{1,2,3}
     mount_mirror "mirror=$T/disk/copy"
     wait_for 20 is_saved
-    head -c 500000 /dev/urandom >"$A/etc/large"
+    head -c 500000 /dev/urandom >"$A/large"
+    mv "$A/large" "$A/etc" # The mirror would have room for the file while that is still empty.
     wait_for 20 is_figure "$B" mirror_error 'No space left on device'
     wait_for 20 is_same
     unmount_mirror
