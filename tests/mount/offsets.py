@@ -71,7 +71,7 @@ def disturbed_listing(mount, directory, names):
                 os.unlink(f'{chance.choice([A, mount])}/{directory}/{name}')
                 sync(mount)
         elif step < 0.55 and has_changes:
-            os.mknod(f'{A}/{directory}/added{chance.getrandbits(40)}')
+            os.mknod(f'{A}/{directory}/a{chance.getrandbits(36)}')  # The name must fit the smallest buffer.
         elif step > 0.97:
             read_all(f'{mount}/{directory}')
     os.close(fd)
