@@ -9,7 +9,7 @@
 #include "common/base/plant.h"
 #include "common/base/version.h"
 
-/* What must happen before the deploy goes on. */
+/* The steps that must happen before the deploy goes on. */
 struct needs {
     bool grows; /* the next hosts belong to the same stage */
     bool bakes;
