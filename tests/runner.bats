@@ -37,6 +37,12 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
     [[ ${lines[*]: -6:4} == *'not ok 1 a test'*'test -e missing'*'a.bats, line 3'* ]]
 }
 
+@test "that list shows a wrong status, although much output has come before it" {
+    add_test a '' 'seq 9; run -3 false'
+    run -1 tests/run.sh cluster
+    [ "${lines[-3]}" = '    # status 1 instead of 3: false' ]
+}
+
 @test "make soak gives timed tests no allowance for a busy machine, except under sanitizers" {
     add_test a timed 'echo "timed=${BUSY_MS:-default}" >>busy'
     add_test a '' 'echo "other=${BUSY_MS:-default}" >>busy'
