@@ -15,7 +15,7 @@ load ../lib/machines
 SHIPPED=/usr/share/quorumfs/watches
 
 q() { at 1 quorumctl "$@"; }
-deploy() { q deploy -w 90 "$@" /srv/redis /config/redis; }
+deploy() { q deploy -w 240 "$@" /srv/redis /config/redis; }
 edit() { at 1 sed -i "$2" "/srv/redis/$1"; }
 append() { printf '%s\n' "${@:2}" | at 1 tee -a "/srv/redis/$1"; }
 reports() { wait_for 60 gives ".hosts[] | select(.host == \"m$1\") | $2" q --json rollout status --long /config/redis; }
@@ -126,7 +126,7 @@ teardown()
 }
 
 @test "a rollback to before the template works, and so does the next deploy" {
-    q deploy -w 90 --at "$(<"$T/before")" /config/redis
+    q deploy -w 240 --at "$(<"$T/before")" /config/redis
     for i in 2 3; do
         at $i cat /etc/redis/redis.conf | cmp - /etc/redis/redis.conf
         prints PONG at $i redis-cli ping

@@ -21,7 +21,8 @@ manual() { block_text "$1" | sed 's/host1,host2,host3/10.78.0.1/'; }
 
 save() { at "$1" sh -c 'mkdir -p "${0%/*}" && cat >"$0"' "$2"; }
 q() { at 1 quorumctl "$@"; }
-deploy() { q deploy -w 90 "${@:2}" "/srv/$1" "/config/$1"; }
+# A refused change of Postfix runs its check three times, which takes a busy machine more than a minute.
+deploy() { q deploy -w 240 "${@:2}" "/srv/$1" "/config/$1"; }
 reports() { wait_for 60 gives ".hosts[-1] | $2" q --json rollout status --long "/config/$1"; }
 serves() { wait_for 20 prints "$1" at 2 curl -s -m 3 "${@:3}" "http://127.0.0.1:${2:-80}/"; }
 
@@ -53,7 +54,7 @@ adopt()
     packaged "$1" 2
     packaged "$1" 3
     on_both "quorumctl watch --file $WATCHES/$1.conf --dry-run; systemctl start quorumfs-watch@$1"
-    q rollout wait -w 90 -n 2 "/config/$1"
+    q rollout wait -w 240 -n 2 "/config/$1"
     diff <(echo "$before") <(on_both "$list")
 }
 
@@ -296,7 +297,7 @@ resolves() { prints "192.0.2.$1" at 2 dig +short @127.0.0.1 ns.example.test; }
     at 2 systemctl start noisy
     before=$(started)
     at 2 systemctl restart quorumfs-watch@noisy
-    q rollout wait -w 90 -n 1 /config/noisy
+    q rollout wait -w 240 -n 1 /config/noisy
     echo 'echo first-line' | save 1 /srv/noisy/start.qtmpl
     at 1 rm /srv/noisy/start
     deploy noisy
@@ -324,14 +325,14 @@ resolves() { prints "192.0.2.$1" at 2 dig +short @127.0.0.1 ns.example.test; }
     for deletes in false true; do
         watch_unit eager 'restart = true' 'health = true' "delete = $deletes"
         at 2 systemctl restart eager quorumfs-watch@eager
-        q rollout wait -w 90 -n 1 /config/eager
+        q rollout wait -w 240 -n 1 /config/eager
         for agent in running stopped; do
             for change in 'echo new >other' 'echo more >>conf' 'rm other'; do
                 [ "$agent" = running ] || at 2 systemctl stop quorumfs-watch@eager
                 on_host_and_checkout "$change"
                 q put -r --delete /srv/eager /config/eager
                 at 2 systemctl start quorumfs-watch@eager
-                q rollout wait -w 90 -n 1 /config/eager
+                q rollout wait -w 240 -n 1 /config/eager
                 has_loaded
             done
             at 2 systemctl reset-failed eager quorumfs-watch@eager # forgets the starts, which have a limit
@@ -359,7 +360,7 @@ resolves() { prints "192.0.2.$1" at 2 dig +short @127.0.0.1 ns.example.test; }
     at 2 systemctl stop quorumfs-watch@calm
     at 2 sed -i /^exclude/d "$WATCHES/calm.conf"
     at 2 systemctl start quorumfs-watch@calm
-    q rollout wait -w 90 -n 1 /config/calm
+    q rollout wait -w 240 -n 1 /config/calm
     prints "$before" started
 
     echo deployed | save 1 /srv/calm/shared
@@ -470,7 +471,7 @@ SCRIPT
     both_print '*first*' "$ask"
     at 1 sed -i s/first/second/ /srv/postfix/access
     append postfix/master.cf '192.0.2.1:26 inet n - n - - smtpd'
-    run -3 deploy postfix
+    run -3 deploy postfix --bake 30 # Its reload is only a signal, so the old processes can answer the first probe.
     both_print '*first*' "$ask"
     drop_last_line postfix/master.cf
     deploy postfix
