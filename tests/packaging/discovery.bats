@@ -23,7 +23,8 @@ shows() { prints "$(block_output "$2" | adapt)" enter "$@"; }
 set_up_backend()
 {
     at "$1" sh -ec 'mkdir /srv/app; hostname >/srv/app/index.html'
-    block backend-unit | sed 's,/usr/local/bin/app --port,busybox httpd -f -h /srv/app -p,' |
+    # Like a real server, this one finishes the answers that it has begun.
+    block backend-unit | sed 's,/usr/local/bin/app --port,busybox httpd -f -h /srv/app -p,; /^Restart/a KillMode=process' |
         at "$1" tee /etc/systemd/system/app.service
     block backend-settings | sed "s/10.78.0.2/10.78.0.$1/" | at "$1" tee /etc/quorumfs/services/app
     enter "$1" backend-start
@@ -93,7 +94,13 @@ all_use()
     wait_for 90 prints "$1" listed_in curl -s http://127.0.0.1:9090/api/v1/targets
 }
 
-@test "a steady client loses no request to a backend's stop, restart or reboot, or to an outage" {
+# both_proxies_wait_for MACHINE: each has a request there that the backend has not read.
+both_proxies_wait_for()
+{
+    [ "$(at "$1" ss -Hnt state established dst 10.78.0.1 sport 8000 | awk '$1 > 0' | wc -l)" -ge 2 ]
+}
+
+@test "a steady client loses no request to a backend's stop, restart or reboot, or to its crash in an outage" {
     all_use 'm2 m3'
     at 2 systemctl stop app
     all_use m3
@@ -106,6 +113,9 @@ all_use()
     boot 2
     all_use 'm2 m3'
     at 1 systemctl stop quorumd
+    at 3 systemctl kill --kill-who=main --signal=STOP app
+    wait_for 60 both_proxies_wait_for 3
+    at 3 systemctl kill --kill-who=main --signal=KILL app
     at 3 systemctl restart app
     pause 10 # duration: the sessions of the backends
     all_use 'm2 m3'
