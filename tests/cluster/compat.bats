@@ -150,6 +150,14 @@ serves_all()
     wait_for 20 grep -x v1 "$T/stays"
 }
 
+@test "a data folder of feature level 22 is served with its edited file, and stays closed for its import" {
+    serves_all 22
+    gives '.closed_for_import and .import_target == "/imported"' ctl 1 --json status
+    fails 1 'no answer' zk_connect 1
+    ctl 1 import --give-up
+    zk_connect 1
+}
+
 # `make test` runs only the next test.
 # bats file_tags=
 

@@ -58,6 +58,21 @@ make_nodes()
     ctl 1 history --keep 3650d /past
 }
 
+# Leaves the empty ensemble closed to ZooKeeper clients, by an import from a second ensemble that fails at a node.
+fail_import()
+{
+    local ports
+    read -ra ports <<<"$(free_ports 2)"
+    mkdir "$T/2"
+    sed -e "s|$T/1/|$T/2/|" -e "s|^listen = .*|listen = 127.0.0.1:${ports[0]}|" -e "s|^1 = .*|1 = 127.0.0.1:${ports[1]}|" \
+        "$T/1/conf" >"$T/2/conf"
+    start_replica 2
+    wait_for 20 ctl 2 create --parents --plain /imported/secret x
+    ctl 2 acl --set digest:a:b:cdrwa /imported/secret
+    ctl 1 import "zk://127.0.0.1:${ports[0]}/imported" || [ $? = 1 ]
+    stop_replica 2
+}
+
 # deploy TEXT: deploys a directory to the watch of web1.
 deploy()
 {
@@ -139,6 +154,7 @@ change_files()
     echo v2 >etc/app/new
     mv etc/app/new etc/app/renamed
     echo appended >>etc/app/conf
+    sed -i s/text/edited/ 'name with space/ümlaut'
     echo changed | dd of=large5 bs=1 seek=3000000 conv=notrunc status=none
     bytes 2000000 >past/big
     echo small >past/big
@@ -155,6 +171,7 @@ if [ -e "$name.tar.xz" ]; then
     echo "make.sh: $name.tar.xz exists; remove it first, but only if its level has not been released" >&2
     exit 1
 fi
+fail_import >/dev/null
 mount_tree a 1
 make_files
 make_nodes >/dev/null
