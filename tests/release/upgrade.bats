@@ -4,7 +4,8 @@
 # The packages of this build replace those of the last release, by the steps of the manual; a stage of `make soak`.
 # Machines 1 to 3 have a replica and a mount, and 4 has only a mount, with a key and a mirror, and a watch. All of them
 # keep writing. Meanwhile a job holds a lock, and the last release's deploy of a template with a secret bakes. Machine 5 has a script
-# with a mkdir lock under stop_jobs. Before that, all machines try the new packages, and go back.
+# with a mkdir lock under stop_jobs. Before that, all machines try the new packages, and go back, while a service is
+# registered, a leader is elected, a queue has jobs, and `once` has a record.
 #
 # OLD_DEBS and NEW_DEBS name directories with existing packages.
 
@@ -229,12 +230,58 @@ restart_replica()
     wait_for 120 is_healthy "$1"
 }
 
+remote() { echo quorumctl --server 10.78.0.1,10.78.0.2,10.78.0.3 --key /etc/quorumfs/mount.key "$@"; }
+queue() { at 4 sh /usr/share/doc/quorumfs/examples/work-queue.sh "$1" /mnt/q/queue "${@:2}"; }
+
+# A new session or a new term would show in these.
+registration_and_leader() { at 1 sh -ec 'quorumctl --json stat /services/m4; quorumctl elect /leader'; }
+
+start_services()
+{
+    at 1 mkdir /mnt/q/services
+    at 4 systemd-run --unit listed sh -c "exec $(remote run --register /services/m4=10.78.0.4:80 -- sleep infinity)"
+    at 4 systemd-run --unit leader sh -c "exec $(remote elect /leader -- sleep infinity)"
+    wait_for 60 registration_and_leader
+    registration_and_leader >"$T/services"
+    queue put old
+    DAY=$(date +%F)
+    prints ran at 4 quorumctl once --per 1d /mnt/q/old.runs -- echo ran
+}
+
+# skips_today RECORD
+skips_today()
+{
+    at 4 quorumctl once --check 2d "$1"
+    prints '' at 4 quorumctl once --per 1d "$1" -- echo ran || [ "$(date +%F)" != "$DAY" ]
+}
+
+use_services_with_new_programs()
+{
+    at 1 systemd-run --unit standby quorumctl elect /leader -- touch /root/has-led
+    wait_for 60 at 1 sh -c 'quorumctl locks /leader | grep m1'
+    prints old queue work cat
+    queue put new
+    skips_today /mnt/q/old.runs
+    prints ran at 4 quorumctl once --per 1d /mnt/q/new.runs -c 'echo ran'
+    at 1 systemctl stop standby
+}
+
+services_have_lasted()
+{
+    registration_and_leader | diff "$T/services" -
+    at 1 test ! -e /root/has-led
+    prints new queue work cat
+    skips_today /mnt/q/old.runs
+    skips_today /mnt/q/new.runs
+}
+
 # docs/using/upgrading.md, "Going back to the previous release"
 try_and_go_back()
 {
     local i level version
     level=$(at 1 quorumctl --json status | jq .feature_level)
     version=$(at 1 quorumd --version)
+    start_services
     at 3 sed -i "1i feature_level = $level" /etc/quorumfs/quorumd.conf
     for i in "${MACHINES[@]}"; do
         install_new_packages "$i"
@@ -245,7 +292,7 @@ try_and_go_back()
     at 4 systemctl restart quorumfs-watch@app
     a_deploy_arrives
     at 1 sh -ec 'cat >/mnt/q/large' <"$T/large"
-    prints ran at 4 quorumctl once /mnt/q/job.runs -- echo ran
+    use_services_with_new_programs
 
     install_packages 4 "$OLD_DEBS"
     at 4 systemctl restart quorumfs@q quorumfs-watch@app
@@ -261,7 +308,7 @@ try_and_go_back()
     all_have_mounted
     a_deploy_arrives
     at 4 cat /mnt/q/large | cmp - "$T/large"
-    prints ran at 4 sh /usr/share/doc/quorumfs/examples/cron-once.sh /mnt/q/job.minute echo ran
+    services_have_lasted
 }
 
 is_healthy() { at "$1" quorumctl --json status | jq -en 'input.health.state == "works"'; }
@@ -319,7 +366,8 @@ has_everything()
     done
     lock_and_bake_have_lasted
     script_has_lasted
-    at 1 quorumctl once --check 1d /mnt/q/job.runs
+    registration_and_leader | diff "$T/services" -
+    skips_today /mnt/q/old.runs
     for i in "${MACHINES[@]}"; do
         has_everything "$i"
         at "$i" journalctl -t quorumd -t quorumfs >"$T/journal"
