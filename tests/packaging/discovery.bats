@@ -140,6 +140,15 @@ both_proxies_wait_for()
     prints "$processes" at 1 systemctl show -p MainPID nginx haproxy
 }
 
+# returns_with_mount MACHINE UNIT: the mount appears without a start of the unit, as it does after a boot in an outage.
+returns_with_mount()
+{
+    at "$1" systemctl stop quorumfs@q
+    not at "$1" systemctl is-active "$2"
+    at "$1" systemctl start quorumfs@q
+    wait_for 60 at "$1" systemctl is-active "$2"
+}
+
 @test "the queue's workers run without root, and a failed job is noticed and queued again" {
     local i
     at 2 quorumctl create --lifetime lock /mnt/q/locks
@@ -164,6 +173,7 @@ SCRIPT
     at 2 touch /mnt/q/repaired
     enter 2 failed-return
     wait_for 60 prints $'worker broken.mov 1\nworker holiday.mov 1' at 3 sort /mnt/q/queue/converted
+    returns_with_mount 3 worker@1
 }
 
 # terms LOG: prints the hosts that have led, in order, by the logs on their own disks. Fails if two have led together.
@@ -214,11 +224,12 @@ start_candidates()
     local i
     for i in 2 3; do
         at "$i" useradd --uid 2901 scheduler
+        block elect-user-unit | at "$i" install -D -m 644 /dev/stdin /etc/systemd/system/scheduler.service.d/user.conf
     done
     wait_for 60 at 2 quorumctl rm -r /scheduler
     wait_for 60 enter 2 elect-directory
     start_candidates elect-unit scheduler \
-        's, /scheduler , /mnt/q/scheduler ,; /^After/s,$,\nRequiresMountsFor=/mnt/q,; /^KillMode/a User=scheduler\nStandardError=journal\nStandardOutput=append:/srv/user'
+        's, /scheduler , /mnt/q/scheduler ,; /^KillMode/a StandardError=journal\nStandardOutput=append:/srv/user'
     have_led user m2
     at 3 systemctl start scheduler
     wait_for 60 at 1 sh -c 'quorumctl locks /scheduler | grep m3'
@@ -228,6 +239,8 @@ start_candidates()
     have_led user m2 m3
     at 3 systemd-run --uid scheduler --unit listed quorumctl run --register /mnt/q/scheduler/entry=up --health 'curl -fsS http://localhost:9000/'
     wait_for 60 prints up at 1 quorumctl get /scheduler/entry
+    at 2 systemctl reenable scheduler
+    returns_with_mount 2 scheduler
     for i in 2 3; do
         at "$i" systemctl stop scheduler
     done
