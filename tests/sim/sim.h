@@ -189,6 +189,7 @@ void sim_run(uint64_t seed, enum plant plant, bool trace, struct sim_totals *tot
 
 /* ---- scenes (sim_scene.c) ---- */
 
+#define SIM_SCENE_EVERY 7u /* seeds; the scenes take turns */
 /* Decides whether this seed plays a scene. If so, sets the nodes, the rates and the end of the faults. */
 bool sim_scene_draw(struct sim *sim);
 /* Returns the lowest seed that plays scene number `at`, or 0 if there are fewer scenes. */
@@ -202,7 +203,7 @@ void sim_scene_cut_off(struct sim *sim, struct sim_node *node);
 extern const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS]; /* sim_scene_sessions.c */
 #define SIM_SPACE_SCRIPTS 8u
 extern const struct sim_script sim_space_scripts[SIM_SPACE_SCRIPTS]; /* sim_scene_space.c */
-#define SIM_LEADER_SCRIPTS 2u
+#define SIM_LEADER_SCRIPTS 3u
 extern const struct sim_script sim_leader_scripts[SIM_LEADER_SCRIPTS]; /* sim_scene_leaders.c */
 /* These scenes have their own range of seeds, which plays them in turn. */
 #define SIM_BITS_SEED    UINT64_C(1000000)

@@ -16,7 +16,6 @@
 #include "server/base/state.h"
 #include "tests/sim/sim.h"
 
-#define SCENE_EVERY      7u
 #define BEGIN_US         (4 * SIM_SECOND_US) /* the ensemble has formed, and all clients are attached */
 #define LOOK_US          100000u
 #define SESSION_MS       10000u
@@ -424,7 +423,7 @@ static const struct sim_script *script_at(size_t at)
 uint64_t sim_scene_seed(size_t at)
 {
     if (at < SCRIPTS) {
-        return (at + 1) * SCENE_EVERY;
+        return (at + 1) * SIM_SCENE_EVERY;
     }
     return at - SCRIPTS < SIM_BITS_SCRIPTS ? SIM_BITS_SEED + at - SCRIPTS : 0;
 }
@@ -475,8 +474,8 @@ bool sim_scene_draw(struct sim *sim)
 {
     if (sim->seed >= SIM_BITS_SEED && sim->seed < SIM_BITS_SEED + SIM_BITS_SEEDS) {
         sim->scene.script = &sim_bits_scripts[(sim->seed - SIM_BITS_SEED) % SIM_BITS_SCRIPTS];
-    } else if (sim->seed % SCENE_EVERY == 0) {
-        sim->scene.script = script_at(sim->seed / SCENE_EVERY % SCRIPTS);
+    } else if (sim->seed % SIM_SCENE_EVERY == 0) {
+        sim->scene.script = script_at(sim->seed / SIM_SCENE_EVERY % SCRIPTS);
     } else {
         return false;
     }
