@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -21,7 +22,8 @@
 #include "common/host/parse.h"
 #include "tests/sim/sim.h"
 
-#define GREEN_SEEDS  50u /* seeds that must pass without a planted bug */
+#define GREEN_SEEDS  50u  /* seeds that must pass without a planted bug */
+#define EARLY_SCENES 100u /* about three seeds of each scene */
 #define SEED_SECONDS 60u
 #define JOBS_MAX     64u
 #define TEXT_BYTES   512u
@@ -221,26 +223,52 @@ static bool fails(enum plant plant, uint64_t seed, char why[static TEXT_BYTES])
 
 /* ---- one bug ---- */
 
+/* Returns the seeds from `first` on, in the order in which to try them. Many bugs need one particular scene, so the first
+ * seeds with a scene take turns with the other seeds. The caller frees the array. */
+static uint64_t *order_seeds(uint64_t seeds, uint64_t first)
+{
+    uint64_t *order = calloc(seeds, sizeof *order);
+    uint64_t scenes_end = MIN(seeds, (uint64_t)EARLY_SCENES * SIM_SCENE_EVERY);
+    uint64_t scene = (SIM_SCENE_EVERY - first % SIM_SCENE_EVERY) % SIM_SCENE_EVERY;
+    size_t count = 0;
+    CHECK(order != NULL);
+    for (uint64_t i = 0; i < seeds; i++) {
+        if (i >= scenes_end || (first + i) % SIM_SCENE_EVERY != 0) {
+            order[count++] = first + i;
+        }
+        if (scene < scenes_end) {
+            order[count++] = first + scene;
+            scene += SIM_SCENE_EVERY;
+        }
+    }
+    CHECK(count == seeds);
+    return order;
+}
+
 /* Prints the result in one line. Returns true if it is the expected result. */
 static bool hunt(enum plant plant, uint64_t seeds, uint64_t first, char line[static TEXT_BYTES])
 {
     char why[TEXT_BYTES];
     char other[TEXT_BYTES];
     const struct tooth *tooth = &teeth[plant];
+    uint64_t i = 0;
     if (plant >= PLANT_DAMAGE_IS_ABSENCE && plant <= PLANT_BAD_ENTRY_IGNORED) {
         first = SIM_BITS_SEED + first % SIM_BITS_SEEDS; /* Only these seeds have bad bits. */
     }
-    for (uint64_t i = 0; i < seeds; i++) {
-        if (fails(plant, first + i, why) && !fails(PLANT_NONE, first + i, other)) {
-            (void)snprintf(line, TEXT_BYTES,
-                           "%s: %s: found by seed %" PRIu64 " after %" PRIu64 ": %.200s",
-                           tooth->name, tooth->what, first + i, i + 1, why);
-            return true;
-        }
+    uint64_t *order = order_seeds(seeds, first);
+    while (i < seeds && (!fails(plant, order[i], why) || fails(PLANT_NONE, order[i], other))) {
+        i++;
     }
-    (void)snprintf(line, TEXT_BYTES, "%s: %s: not found in %" PRIu64 " seeds", tooth->name,
-                   tooth->what, seeds);
-    return false;
+    if (i < seeds) {
+        (void)snprintf(line, TEXT_BYTES,
+                       "%s: %s: found by seed %" PRIu64 " after %" PRIu64 ": %.200s", tooth->name,
+                       tooth->what, order[i], i + 1, why);
+    } else {
+        (void)snprintf(line, TEXT_BYTES, "%s: %s: not found in %" PRIu64 " seeds", tooth->name,
+                       tooth->what, seeds);
+    }
+    free(order);
+    return i < seeds;
 }
 
 /* Runs the same build with no bug planted. These runs must pass, or every bug would falsely seem to be found. */
