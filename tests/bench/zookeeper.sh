@@ -2,17 +2,17 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # `tests/bench/zookeeper.sh [SECONDS]`: compares three replicas with three servers of Debian's Apache ZooKeeper and
-# with a baseline (floor_write.c). The loads alternate between these systems, and all sync every write. Beside the
+# with a baseline (floor_write.c). Each load gets new ensembles, and alternates between them. All sync every write. Beside the
 # loads, another client of each ensemble writes ten bytes a second, as some client of a real ensemble always does. Then
 # measures the cost of 10,000 sessions, of 10,000 and 100,000 watches, `get` in a tree of a million nodes, and a leader's
 # death with 1,000 clients. Part of `make bench`.
 # Without the package zookeeper it measures only quorumfs and the baseline.
 #
 # Each load runs for SECONDS (3) seconds, split into ROUNDS (5) rounds. SIZES="1024 100" sets the sizes of the values.
-# LOADS="set:1 set:64 ..." sets the loads, as REQUEST:NUMBER_IN_FLIGHT. QUICK=1 uses a tenth of the sessions
+# LOADS="set:1 set:64 ..." sets the loads, as REQUEST:NUMBER_IN_FLIGHT, or none. QUICK=1 uses a tenth of the sessions
 # and nodes. ONLY_LOADS=1 stops after the loads. LARGE_TREE=1 measures only that tree.
 # `tests/bench/zookeeper.sh writes` measures only `set` and `create` of 1 KiB, for
-# 4 seconds each, and ends within four minutes.
+# 4 seconds each.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -24,13 +24,32 @@ if [ "$TIME" = writes ]; then
     TIME=4 SIZES=1024 LOADS=$(echo {set,create}:{1,64,256}) ONLY_LOADS=1
 fi
 ROUNDS=${ROUNDS:-5}
-read -ra LOADS <<<"${LOADS:-$(echo {set,get,create}:{1,64,256})}"
+read -ra LOADS <<<"${LOADS-$(echo {set,get,create}:{1,64,256})}"
 MANY=$((10000 / (${QUICK:+9} + 1)))
 BACK=$((MANY / 10))
 
 use_zookeeper_defaults
 
 declare -A ADDRESSES=() SERVER_PIDS=() # by system
+
+start_both()
+{
+    local i
+    start_with 3 'zk_connections_max = 0'
+    ADDRESSES[quorumfs]=$(client_addresses)
+    SERVER_PIDS[quorumfs]=${PIDS[*]}
+    THEIRS=
+    [ -e /usr/share/java/zookeeper.jar ] || return 0
+    start_zookeeper 3
+    for i in 1 2 3; do
+        if four_letters "$(cut -d , -f "$i" <<<"$ZOOKEEPER")" srvr | grep -q '^Mode: leader'; then
+            THEIR_LEADER=$i
+        fi
+    done
+    THEIRS=$(leader_first "$ZOOKEEPER" "$THEIR_LEADER")
+    ADDRESSES[zookeeper]=$THEIRS
+    SERVER_PIDS[zookeeper]=${ZOOKEEPER_PIDS[*]:1}
+}
 
 start_floor()
 {
@@ -71,33 +90,35 @@ compare()
     done
 }
 
-# warm_up REQUEST BYTES STEPS: loads ZooKeeper for STEPS times 5 seconds, because a cold JVM is half as fast. Prints its
-# rate in each step, so that the reader sees whether it has settled. Then loads quorumfs for half as long, so that its
-# tree is no smaller.
+# warm_up REQUEST BYTES: loads ZooKeeper for 30 seconds, because a cold JVM is half as fast. Prints its rate in each step,
+# so that the reader sees whether it has settled. Most of its code serves all requests, so most steps are `set`, which does
+# not grow the tree. Then quorumfs gets both loads, so that its tree is no smaller.
 warm_up()
 {
-    local step rates=
-    for ((step = 0; step < $3; step++)); do
+    local request rates=
+    for request in set set set set "$1" "$1"; do
         # A load runs a quarter longer than it is measured.
-        rates+=" $(measure zookeeper "$1:256" "$2" 4000 | value ops_per_s)"
+        rates+=" $request $(measure zookeeper "$request:256" "$2" 4000 | value ops_per_s)"
     done
-    echo "# zookeeper warms up, $1 per second:$rates"
-    measure quorumfs "$1:256" "$2" $(($3 * 2000)) >/dev/null
+    echo "# zookeeper warms up, per second:$rates"
+    for request in set "$1"; do
+        measure quorumfs "$request:256" "$2" 4000 >/dev/null
+    done
 }
 
-# The first kind of request has the longest warm-up, because most of ZooKeeper's code serves all kinds. The read loads use
-# the values that the preceding write loads have stored.
+# Each load gets new ensembles, so that none meets the tree of an earlier one.
 compare_all()
 {
-    local load bytes steps=7 warm=
+    local load bytes
     row load bytes system "per second" "p50 us" "p99 us" "cpu us" "x rate" "x p99" "x cpu"
     for bytes in ${SIZES:-1024 100}; do
         for load in "${LOADS[@]}"; do
-            if [ -n "$THEIRS" ] && [[ $warm != *${load%:*}* ]]; then
-                warm_up "${load%:*}" "$bytes" "$steps"
-                warm+=" ${load%:*}" steps=3
-            fi
+            start_both
+            start_floor
+            on_both heartbeat
+            [ -z "$THEIRS" ] || warm_up "${load%:*}" "$bytes"
             compare "$load" "$bytes"
+            start_over
         done
     done
 }
@@ -148,11 +169,7 @@ watch()
         "$name" $((MANY * $1)) "$1" "$(said_of watching ms)" "$before" "$(said_of fired ms)"
 }
 
-heartbeat()
-{
-    in_background "$LOAD" --server "$servers" --bytes 10 --seconds 3600 heartbeat >/dev/null
-    HEARTBEATS+=($!)
-}
+heartbeat() { in_background "$LOAD" --server "$servers" --bytes 10 --seconds 3600 heartbeat >/dev/null; }
 
 # The first pass fills the cache of rows. Both go to one server, because each server has its own cache.
 large_tree()
@@ -176,32 +193,16 @@ come_back()
         "$(said_of returned ms)" "$(said_of returned expired)"
 }
 
-start_with 3 'zk_connections_max = 0'
-ADDRESSES[quorumfs]=$(client_addresses)
-SERVER_PIDS[quorumfs]=${PIDS[*]}
-THEIRS=
-if [ -e /usr/share/java/zookeeper.jar ]; then
-    start_zookeeper 3
-    for i in 1 2 3; do
-        if four_letters "$(cut -d , -f "$i" <<<"$ZOOKEEPER")" srvr | grep -q '^Mode: leader'; then
-            THEIR_LEADER=$i
-        fi
-    done
-    THEIRS=$(leader_first "$ZOOKEEPER" "$THEIR_LEADER")
-    ADDRESSES[zookeeper]=$THEIRS
-    SERVER_PIDS[zookeeper]=${ZOOKEEPER_PIDS[*]:1}
-fi
 if [ -n "${LARGE_TREE:-}" ]; then
+    start_both
     on_both large_tree
     exit
 fi
-start_floor
-HEARTBEATS=()
-on_both heartbeat
 compare_all
-kill "${HEARTBEATS[@]}"
 [ -z "${ONLY_LOADS:-}" ] || exit 0
 echo
+start_both
+[ -z "$THEIRS" ] || warm_up get 100
 on_both idle
 on_both watch 1
 on_both watch 10
