@@ -11,7 +11,7 @@ from jobs_clients import (CLOSE, EPHEMERAL, ETCD, LIBC, OURS, SEQUENTIAL, SYSTEM
                           cpu_of, create, etcdctl, mount, multi, quorumctl, row, run, running, sync_mounts, wait_until)
 from jobs_events import IN_CLOSE_WRITE, by_etcd_watch, by_inotify, by_zookeeper_watch, new_file, rename_over, rewrite
 from jobs_locks import command, contend, etcd_lock, flock, mkdir, play, recipe, wear
-from jobs_readers import compare_builds, compare_readers, compare_writers
+from jobs_readers import compare_builds, compare_readers, compare_writers, mounted
 
 AGE = int(os.environ.get('AGE', 1000000))
 WATCHES = 50
@@ -32,6 +32,27 @@ def make_folder(name, files):
         path = T / f'{name}/{number // 10}/{number}'
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text('x' * 500)
+
+
+def resident_mib(pid):
+    with open(f'/proc/{pid}/status') as status:
+        return int(re.search(r'VmRSS:\s*(\d+)', status.read())[1]) / 1024
+
+
+def idle():
+    """Resident MiB with a nearly empty tree, after 30 quiet seconds; a server's is the median of three"""
+    def show(system, what, mib):
+        print(f'  {system.name:<10} {what:<40} {mib:5.1f}')
+
+    key = T / 'host.key'
+    run(*quorumctl(0), 'key', 'add', '--output', key, 'host')
+    watch = 'quorumctl', '--server', OURS.addresses, '--key', key, 'watch', '--install', T / 'installed', '/config/site'
+    with running([watch]) as (agent,), mounted('idle', 'quorumfs', '-f', '-o', f'key={key}', OURS.addresses) as mount_pids:
+        time.sleep(30)  # duration
+        for system in SYSTEMS.values():
+            show(system, 'server', statistics.median(map(resident_mib, system.pids[:3])))
+        show(OURS, 'mount with a key, both processes', sum(map(resident_mib, mount_pids)))
+        show(OURS, 'agent with a key', resident_mib(agent.pid))
 
 
 def locks():
@@ -193,8 +214,7 @@ def list_on_all_mounts():
 
 
 def print_size():
-    with open(f'/proc/{OURS.pids[0]}/status') as status:
-        memory = int(re.search(r'VmRSS:\s*(\d+)', status.read())[1]) // 1024
+    memory = round(resident_mib(OURS.pids[0]))
     store, log = subprocess.check_output(['du', '-sm', 'store', 'log'], cwd=T / '1/data', text=True).split()[::2]
     print(f'  MiB of one replica: memory {memory}, store {store}, log {log}')
 
@@ -254,6 +274,9 @@ def prepare():
     run(*quorumctl(0), 'history', '--keep', '1d', '/config')
     make_folder('site', 20)
     deploy('--no-hosts')
+
+
+def warm_zookeeper():
     if zookeeper := SYSTEMS.get('zookeeper'):  # A cold Java is half as fast.
         wear(zookeeper, '/warm', 60000)
         play(recipe(zookeeper, '/warm'), 20)
@@ -261,10 +284,12 @@ def prepare():
 
 def main(names):
     usual = [locks, commands, events, deploys, transactions, worn, saves, readers, writers]
-    parts = {part.__name__: part for part in [*usual, aged, young, builds]}
+    parts = {part.__name__: part for part in [*usual, idle, aged, young, builds]}
     if not set(names) <= set(parts):
         sys.exit(f'jobs.sh: the parts are {", ".join(parts)}')
     prepare()
+    if names != ['idle']:
+        warm_zookeeper()
     for part in [parts[name] for name in names] or usual:
         print(part.__doc__)
         part()

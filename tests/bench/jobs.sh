@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 #   jobs.sh [locks] [commands] [events] [deploys] [transactions] [worn] [saves] [readers] [writers]
+#   jobs.sh idle
 #   jobs.sh aged
 #   OTHER_QUORUMFS=PROGRAM jobs.sh builds
 #

@@ -55,6 +55,7 @@ for script in jobs.sh mount.sh inotify.sh failover.sh catchup.sh zookeeper.sh sw
     tests/bench/$script
     echo
 done
+tests/bench/jobs.sh idle
 tests/bench/jobs.sh aged
 tests/bench/history.sh writes
 tests/bench/history.sh versions
