@@ -222,31 +222,32 @@ static void return_leader(struct sim *sim, void *arg)
     end_backlog(sim, NULL);
 }
 
-static void isolate_leader(struct sim *sim, void *arg)
-{
-    struct sim_node *leader = sim_scene_leader(sim);
-
-    (void)arg;
-    sim->scene.victim = leader;
-    sim->scene.loses_entries = true;
-    if (leader != NULL) {
-        sim_scene_cut_off(sim, leader);
-    }
-    sim_at(sim, sim->now_us + SIM_SECOND_US + sim_random(sim, SIM_SECOND_US), return_leader, NULL);
-}
-
-/* The clients are silent just before the leader is cut off. So their sessions time out there before it steps down,
- * while its successor renews their leases without a commit. The model checks that no session ends before its lease. */
+/* The sessions time out at the former leader, while its successor renews their leases without a commit. The model checks
+ * that no session ends before its lease. */
 static void begin_return(struct sim *sim)
 {
-    uint64_t silence_us = NAP_SESSION_MS * (400 + sim_random(sim, 200));
-
     sim->scene.leases_may_end = true;
     sim->scene.leaders_max = UINT64_MAX;
-    for (size_t i = 0; i < SIM_CLIENTS; i++) {
-        sim->client[i].nap_until_us = sim->now_us + silence_us;
+    sim->scene.loses_entries = true;
+    sim->scene.victim = sim_scene_leader(sim);
+    if (sim->scene.victim != NULL) {
+        sim_scene_cut_off(sim, sim->scene.victim);
     }
-    sim_at(sim, sim->now_us + silence_us, isolate_leader, NULL);
+    sim_at(sim, sim->now_us + NAP_US + sim_random(sim, SIM_SECOND_US), return_leader, NULL);
+}
+
+/* Old bytes of the followers still arrive, as over a slow link, so the former leader does not step down. */
+static void keep_in_office(struct sim *sim)
+{
+    struct sim_node *victim = sim->scene.victim;
+
+    if (victim != NULL && sim->scene.loses_entries) {
+        sim_node_time(victim);
+        for (size_t i = 0; i < sim->node_count; i++) {
+            replica_peer_sending(victim->replica, sim->node[i].id);
+        }
+        sim_node_soon(victim);
+    }
 }
 
 /* ---- a dead client while leaders change ---- */
@@ -398,7 +399,8 @@ static const struct sim_script scripts[] = {
     {"a restored majority", begin_survivor, NULL, 20 * SIM_SECOND_US, 20 * SIM_SECOND_US,
      SESSION_MS, NULL},
     {"a backlog", begin_backlog, NULL, 16 * SIM_SECOND_US, 15 * SIM_SECOND_US, SESSION_MS, NULL},
-    {"a leader returns", begin_return, NULL, 6 * SIM_SECOND_US, UINT64_MAX, NAP_SESSION_MS, NULL},
+    {"a leader returns", begin_return, keep_in_office, 6 * SIM_SECOND_US, UINT64_MAX,
+     NAP_SESSION_MS, NULL},
     {"a restart of the leader on slow disks", begin_restart, check_restart, 25 * SIM_SECOND_US,
      22 * SIM_SECOND_US, SESSION_MS, NULL},
 };
