@@ -205,7 +205,7 @@ path_units_work()
     done
 }
 
-@test "the manual's path unit and bind mount work after each boot, and after a restart of the mount" {
+@test "the manual's path unit and bind mount work after each boot, also before the replicas, and after a restart of the mount" {
     begin
     configure_mounts ""
     at 1 sh -c 'mkdir /mnt/q/site; touch /mnt/q/site/page /mnt/q/app.conf'
@@ -224,6 +224,15 @@ SCRIPT
         path_units_work "$text-restarted"
         shut_down 4 5
     done
+    cut_power 1 2 3
+    boot 4 5
+    for i in 4 5; do
+        wait_for 120 has_booted "$i"
+    done
+    boot 1 2 3
+    wait_for 120 is_writable
+    path_units_work late
+    shut_down 4 5
     on_disk 5 <<<': >/etc/fstab'
 }
 
