@@ -202,7 +202,12 @@ compare_all
 [ -z "${ONLY_LOADS:-}" ] || exit 0
 echo
 start_both
-[ -z "$THEIRS" ] || warm_up get 100
+if [ -n "$THEIRS" ]; then
+    servers=$THEIRS heartbeat
+    heartbeat_pid=$!
+    warm_up get 100
+    kill "$heartbeat_pid"
+fi
 on_both idle
 on_both watch 1
 on_both watch 10
