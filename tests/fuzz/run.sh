@@ -17,6 +17,8 @@ else
     found=$BUILD/corpus/$name
     set -- -max_total_time="$FUZZ_SECONDS"
 fi
+# Inputs that share a replica leave memory in it, and libFuzzer would scan the heap after each. Leaks still show at the exit.
+[ "$name" != jute ] || set -- "$@" -detect_leaks=0
 mkdir -p "$found"
 if "$BUILD/tests/fuzz/fuzz_$name" "$@" -artifact_prefix="$BUILD/$name-" "$found" "tests/fuzz/corpus/$name" >"$found.log" 2>&1; then
     echo "fuzz_$name: $(grep -a '^Done ' "$found.log")"
