@@ -19,13 +19,15 @@ static void open_session(struct client_conn *conn)
     static const struct client_origin origin = {.uid = 65534, .address = "127.0.0.1:1"};
     /* A new session with a timeout of 10 s. */
     static const uint8_t request[45] = {[14] = 0x27, [15] = 0x10, [27] = 16};
+    uint64_t last_index = the_fixture->last;
 
     conn->closed = false;
     conn->client = client_opened(the_fixture->replica, conn, &origin);
     CHECK(conn->client != NULL);
     CHECK(zk_packet(the_fixture->replica, conn->client, request, sizeof request) == ERR_OK);
     replica_fixture_iteration(fixture);
-    CHECK(!conn->closed && conn->client->session != 0);
+    CHECK(!conn->closed &&
+          conn->client->session > last_index); /* Its id is the index of its entry. */
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

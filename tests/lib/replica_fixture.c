@@ -193,7 +193,9 @@ static void random_bytes(void *context, void *to, size_t count)
 {
     struct replica_fixture *fixture = context;
 
-    memset(to, ++fixture->random, count); /* No two sessions have the same nonce. */
+    /* No two sessions may have the same nonce, or the second open would pass for a retry of the first. */
+    memset(to, (uint8_t)++fixture->random, count);
+    *(uint8_t *)to ^= (uint8_t)(fixture->random >> 8);
 }
 
 static void failed(UNUSED void *context, enum err err, const char *what)

@@ -60,7 +60,7 @@ struct replica_fixture {
     bool delays_saves;     /* finished saves are not reported to the replica */
     bool saved_any;
     struct log_saved saved;
-    uint8_t random; /* the last "random" byte given to the replica */
+    uint16_t random; /* how often the replica has got "random" bytes */
     struct client_conn conn[CONNS_MAX];
     size_t conn_count;
     struct buffer packet; /* the ZooKeeper packet that the test is writing */
