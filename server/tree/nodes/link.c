@@ -124,7 +124,8 @@ size_t link_names(struct tree *tree, const struct node *node)
     /* Set the pointers to the names only now, because appending may have moved the buffer. */
     for (size_t i = 0; i < node->attr.links; i++) {
         struct link_name *link = (struct link_name *)(void *)tree->links.names.data + i;
-        link->name.bytes = tree->links.bytes.data + at;
+        /* The root's name is empty, so the buffer may have no memory. */
+        link->name.bytes = link->name.len != 0 ? tree->links.bytes.data + at : (const uint8_t *)"";
         at += link->name.len;
     }
     return (size_t)node->attr.links;
