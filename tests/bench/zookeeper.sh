@@ -90,13 +90,13 @@ compare()
     done
 }
 
-# warm_up REQUEST BYTES: loads ZooKeeper for 30 seconds, because a cold JVM is half as fast. Prints its rate in each step,
+# warm_up REQUEST BYTES: loads ZooKeeper for 50 seconds, because a cold JVM is half as fast. Prints its rate in each step,
 # so that the reader sees whether it has settled. Most of its code serves all requests, so most steps are `set`, which does
 # not grow the tree. Then quorumfs gets both loads, so that its tree is no smaller.
 warm_up()
 {
     local request rates=
-    for request in set set set set "$1" "$1"; do
+    for request in set set set set set set set "$1" "$1" "$1"; do
         # A load runs a quarter longer than it is measured.
         rates+=" $request $(measure zookeeper "$request:256" "$2" 4000 | value ops_per_s)"
     done
