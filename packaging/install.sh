@@ -62,12 +62,12 @@ fi
 umask 022
 # Lists the installed files, so that another version can remove them. Packages have a list of their own.
 list=$DESTDIR$PREFIX/share/quorumfs/installed-files
+shown=$(printf '%s' "$PREFIX" | sed 's/[#&\\]/\\&/g') # PREFIX as a replacement for sed
 
 # copy FROM TO: adapts the links of a page to the installed layout. A link to a file that packages compress, split off or
 # lack becomes text.
 copy()
 {
-    shown=$(printf '%s' "$PREFIX" | sed 's/[#&\\]/\\&/g')
     case $1 in
     *.md) sed -E 's#\]\(((\.\./)*)packaging/watches\)#](\1../../quorumfs/watches)#g
         s#\]\(((\.\./)*)packaging/(watches/[^)]*\.conf)\)#](\1../../quorumfs/\3)#g
@@ -84,7 +84,7 @@ put()
 {
     mode=644
     [ ! -x "$1" ] || mode=755
-    mkdir -p "${2%/*}"
+    [ -d "${2%/*}" ] || mkdir -p "${2%/*}"
     { copy "$1" "$2.new" && chmod "$mode" "$2.new" && { [ -n "$DESTDIR" ] || sync "$2.new"; }; } || { rm -f "$2.new" && exit 1; }
     mv -f "$2.new" "$2"
 }
