@@ -347,6 +347,7 @@ grep -E "$runs_alone" "$results/files" | run_files 1
 # A test file that produced no count has failed too, for example because the disk was full.
 lost=$(($(wc -l <"$results/files") - $(find "$results" -name '*.count' | wc -l)))
 tell_skips
+cat "$results/close-waits" 2>/dev/null
 cat "$results"/*.failures 2>/dev/null # again, because a viewer of a long log may show only its end
 { echo "0 $lost 0" && cat "$results"/*.count 2>/dev/null; } >"$results/counts"
 case $TIER in

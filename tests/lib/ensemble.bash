@@ -135,19 +135,23 @@ free_ports()
 }
 
 # wait_for SECONDS COMMAND...: retries the command until it succeeds. The timeout is at least ten seconds, because other
-# tests share the processors. Each try starts processes, so the pauses grow.
+# tests share the processors. Each try starts processes, so the pauses grow. run.sh lists the waits that took more than half
+# of their time, because they are the next to fail.
 wait_for()
 {
-    local end=$((SECONDS + ($1 > 10 ? $1 : 10) * ${SLOWNESS:-1})) tries=0
+    local wait_limit=$((($1 > 10 ? $1 : 10) * ${SLOWNESS:-1})) wait_begin=$SECONDS tries=0
     shift
     until "$@" >/dev/null 2>&1; do
-        if [ $SECONDS -ge "$end" ]; then
+        if ((SECONDS - wait_begin >= wait_limit)); then
             echo "timed out waiting for: $*" >&2
             return 1
         fi
         tries=$((tries + 1))
         pause "0.$((tries < 8 ? 0 : tries < 24 ? 1 : 2))2" # poll
     done
+    if [ -w "${RUN_TMPDIR:-}" ] && ((2 * (SECONDS - wait_begin) > wait_limit)); then
+        echo "close to its limit, with $((SECONDS - wait_begin)) of $wait_limit s: ${BASH_SOURCE[1]##*/}, line ${BASH_LINENO[0]}" >>"$RUN_TMPDIR/close-waits"
+    fi
 }
 
 # ---- replicas ----
