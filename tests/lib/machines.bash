@@ -69,12 +69,13 @@ machines_teardown()
     ensemble_teardown
 }
 
-# new_machine N [PODMAN-OPTION...]
+# new_machine N [PODMAN-OPTION...]: each machine has a cgroup at the top. Below podman's own, the machines of all test files
+# together would get as much CPU time as one process.
 new_machine()
 {
     mount_copy "$1" /mnt/base.files:/
     podman create --name "m$1" --hostname "m$1" --network site --ip "$(address_of_machine "$1")" --mac-address "02:00:00:00:00:0$1" \
-        --systemd always --device /dev/fuse --cap-add SYS_ADMIN,LINUX_IMMUTABLE,AUDIT_WRITE \
+        --cgroup-parent / --cgroups no-conmon --systemd always --device /dev/fuse --cap-add SYS_ADMIN,LINUX_IMMUTABLE,AUDIT_WRITE \
         --security-opt apparmor=unconfined --security-opt seccomp=unconfined "${@:2}" --rootfs "/mnt/$1" /lib/systemd/systemd
 }
 

@@ -53,7 +53,6 @@ end_container_host()
     kill -9 "$CONTAINER_HOST_PID"
 }
 
-# The limit only ends a hang. The containers of all test files get one share of the CPU, so a command can take 30 times as long as alone.
 on_host() { timeout 900 nsenter --target "$CONTAINER_HOST_PID" --mount --net --pid --wdns="$PWD" "$@" 3>&- 8>&-; }
 
 podman() { on_host podman "$@"; }
