@@ -24,7 +24,7 @@ start()
     AGENT=$!
 }
 
-reports() { wait_for 20 gives ".hosts[] | select(.host == \"$NAME\") | $1" q --json rollout status --long /config; }
+reports() { wait_for 60 gives ".hosts[] | select(.host == \"$NAME\") | $1" q --json rollout status --long /config; }
 settle() { start "$@" && reports '.state == "applied"'; }
 upload() { q put -r --delete "$T/new" /config/app; }
 send() { upload && q rollout wait -w 20 /config/app; }

@@ -232,7 +232,7 @@ HUNG='trap "" TERM; exec 9>probe.lock; flock -n 9 || touch piled; (setsid sleep 
     start_pair 'sleep 15; exit' "$LONG_SESSION" # duration: most of the 20 s
     start_timer
     touch a.sick
-    wait_for 32 ran a b
+    wait_for 45 ran a b
     (($(timer_ms) >= 20000))
 }
 

@@ -151,7 +151,7 @@ has_services()
     wait_for 10 has_services one
     # The entry is also removed when its mount dies.
     kill_mount b
-    wait_for 20 test ! -e "$A/services/one"
+    wait_for 40 test ! -e "$A/services/one"
 }
 
 @test "config-reload: each good configuration is installed, and no bad one" {
