@@ -3,11 +3,10 @@
 #
 # `tests/bench/sweep.sh` measures how throughput and p99 change with the size of the tree, the number of sessions, the
 # size of values and the number of replicas. It alternates between quorumfs and Apache ZooKeeper, or measures only
-# quorumfs if the package zookeeper is missing. It writes a table for each series into docs/performance. plot.py then
-# draws the charts of docs/performance.md. Takes about six minutes on two processors. Part of `make bench`.
+# quorumfs if the package zookeeper is missing. It writes a table for each series into FOLDER (build/sweep), and
+# plot.py draws their charts there. Takes about six minutes on two processors. Part of `make bench`.
 #
-# ONLY="nodes replicas" selects series. NODES and REPLICAS select sizes. QUICK=1 uses small numbers for a trial run and
-# leaves docs/ unchanged. FOLDER names another directory for the results.
+# ONLY="nodes replicas" selects series. NODES and REPLICAS select sizes. QUICK=1 uses small numbers for a trial run.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -19,10 +18,9 @@ WARM_UP_S=10 # for each kind of request; a cold JVM is half as fast
 : "${NODES:=1000 100000 1000000}"
 SESSIONS="1 100 10000"
 if [ -n "${QUICK:-}" ]; then
-    : "${FOLDER:=$(mktemp -d)}"
     WARM_UP_S=1 NODES="1000 20000" SESSIONS="1 100" REPLICAS="1 3"
 fi
-: "${FOLDER:=docs/performance}"
+: "${FOLDER:=build/sweep}"
 
 # ZooKeeper runs as installed: Java's optimising compiler is on, and every write is synced. Only two limits are raised:
 # the heap, for millions of nodes, and the packet size, for values of 1 MiB.
