@@ -234,6 +234,7 @@ HUNG='trap "" TERM; exec 9>probe.lock; flock -n 9 || touch piled; (setsid sleep 
     touch a.sick
     wait_for 45 ran a b
     (($(timer_ms) >= 20000))
+    (($(timer_ms) < 35000)) # which is the program's 15 s, and 20 s more for its workers
 }
 
 @test "elect: an unhealthy leader that ignores SIGTERM is killed when its lease ends" {
