@@ -145,7 +145,7 @@ tidy: ## check format, layers, sizes, symbols, banned functions, scripts, lint, 
 	@$(parallel) objects
 	@tests/tidy.sh all
 
-objects: $(call objects,$(SOURCES_common) $(SOURCES_net) $(SOURCES_server)) $(WIRE).h
+objects: $(call objects,$(SOURCES_common) $(SOURCES_net) $(SOURCES_server) $(SOURCES_ctl)) $(WIRE).h
 
 analyze: ## run gcc's analyzer on the programs; prints warnings
 	@packaging/deps.sh test
