@@ -300,6 +300,9 @@ def play(world, path, random, troubles):
     for host in hosts:
         host.expect_no_crash()
         host.unmount()
+    # A mount that crashes in an outage may leave its old session to expire, and nobody can remove that session's locks.
+    locks = f'{world.near.root}/{path}/locks'
+    wait_until(lambda: not any(entry.is_dir() for entry in os.scandir(locks)), 'the locks by mkdir have ended')
 
 
 def hosts_of_writers_fail(world, path, random):
