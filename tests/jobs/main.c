@@ -46,6 +46,7 @@ static const struct bug {
     {PLANT_UNKNOWN_START_IS_OLD, BROKEN_OVERLAP, "an orphan in execve that passes for old"},
     {PLANT_SEEN_ORPHAN_IS_OLD, BROKEN_OVERLAP, "an orphan of the last search that passes for old"},
     {PLANT_NO_LEADER_SETTLES, BROKEN_OVERLAP, "an old session that passes for a double fork"},
+    {PLANT_ENDED_LEADER_SETTLES, BROKEN_LATE, "a double fork that passes for an old session"},
     {PLANT_ANY_GROUP_IS_ORPHAN, BROKEN_STRANGER, "a stranger that passes for an orphan"},
     {PLANT_JOBS_NOT_HALTED, BROKEN_OVERLAP, "a signal without a halt"},
 };
