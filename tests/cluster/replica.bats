@@ -155,8 +155,8 @@ agree()
     seed=$RANDOM
     echo "seeds from $seed"
     for i in 1 2 3; do
-        "$QUORUMFS_TESTS/cluster/strange_client" "unix:$T/$i/sock" $((seed + i)) 1000
-        "$QUORUMFS_TESTS/cluster/strange_client" "127.0.0.1:${CLIENT_PORTS[i]}" $((seed + 10 + i)) 500
+        "$QUORUMFS_TESTS/cluster/strange_client" "unix:$T/$i/sock" $((seed + i)) 300
+        "$QUORUMFS_TESTS/cluster/strange_client" "127.0.0.1:${CLIENT_PORTS[i]}" $((seed + 10 + i)) 150
     done
     for i in 1 2 3; do
         kill -0 "${PIDS[i]}"

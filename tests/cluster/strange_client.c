@@ -25,6 +25,7 @@
 #define REPEATED_MAX    3u
 #define CONN_MESSAGES   300u  /* messages sent on each connection */
 #define ANSWER_WAIT_MS  5000u /* longest wait for the session to open */
+#define PACE_MS         100   /* longest wait after a message, since some get no answer */
 #define RECEIVED_BYTES  65536u
 #define WIRE_TYPE_BYTES 2u
 #define TREE_OPS        5u /* create, write, setattr, remove, rename */
@@ -325,6 +326,8 @@ int main(int argc, char **argv)
         if (strange.fd >= 0) {
             send_message(&strange, &message);
         }
+        /* A malformed message closes the connection, and all that was sent behind it is lost. */
+        receive(&strange, PACE_MS);
     }
     if (strange.fd >= 0) {
         receive(&strange, 1000);
