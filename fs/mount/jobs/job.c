@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "common/base/plant.h"
 #include "fs/mount/base/probe.h"
 #include "fs/mount/base/process.h"
 
@@ -101,6 +102,22 @@ bool job_has_started_after(pid_t pid, uint64_t ms)
         break;
     }
     return false;
+}
+
+/* One answer tells both that the leader lives and how old it is, since it can end between two. */
+bool job_has_leader_since(pid_t group, uint64_t ms)
+{
+    uint64_t ticks = 0;
+    switch (process_started(group, &ticks)) {
+    case ANSWER_YES:
+        return ticks * tick_ms() <= ms;
+    case ANSWER_NO:
+        return PLANT(ENDED_LEADER_SETTLES, true, false);
+    case ANSWER_HIDDEN:
+    case ANSWER_UNKNOWN:
+        break;
+    }
+    return job_has_leader(group);
 }
 
 enum answer job_has_followed(pid_t pid, pid_t group, uint64_t ms)

@@ -42,6 +42,9 @@ pid_t job_eldest(pid_t group, pid_t tid);
  * pid at that time. */
 bool job_has_started_after(pid_t pid, uint64_t ms);
 
+/* True if the leader of the session `group` lives, and has started by `ms`. One whose start cannot be read counts as old. */
+bool job_has_leader_since(pid_t group, uint64_t ms);
+
 /* Tells whether `pid` has started after the process group `group` did something at `ms`. Within one tick of the start
  * times, the order of their numbers decides. */
 enum answer job_has_followed(pid_t pid, pid_t group, uint64_t ms);

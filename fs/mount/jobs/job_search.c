@@ -317,10 +317,7 @@ static bool adopt_orphans(const struct job_search *search, struct job_groups *gr
 static bool is_daemon(const struct job_search *search, struct job_group *group, uint64_t now_ms)
 {
     if (group->link_serial == search->serial) {
-        /* A leader that has ended seems old, so ask last whether it lives. */
-        if (group->leader == LEADER_YOUNG &&
-            !job_has_started_after(group->id, now_ms - SETTLED_MS) &&
-            PLANT(ENDED_LEADER_SETTLES, true, job_has_leader(group->id))) {
+        if (group->leader == LEADER_YOUNG && job_has_leader_since(group->id, now_ms - SETTLED_MS)) {
             group->leader = LEADER_SETTLED;
         }
         group->alone_ms = 0;
