@@ -353,7 +353,7 @@ static bool is_stuck(struct watch *watch)
         return false;
     }
     watch->checked_ms = clock_monotonic_ms();
-    switch (process_started(watch->pid, &(uint64_t){0})) {
+    switch (process_thread_started(watch->pid, &(uint64_t){0})) {
     case ANSWER_NO:
         watch->is_ending = true;
         break;

@@ -191,10 +191,10 @@ static enum answer read_stat(pid_t pid)
     return proc->exec_until_us > world.now_us ? ANSWER_UNKNOWN : ANSWER_YES;
 }
 
-enum answer process_started(pid_t tid, uint64_t *out_ticks)
+enum answer process_started(pid_t tgid, uint64_t *out_ticks)
 {
-    enum answer answer = read_stat(tid);
-    *out_ticks = answer == ANSWER_YES ? world.procs[tid].started_us / TICK_US : 0;
+    enum answer answer = read_stat(tgid);
+    *out_ticks = answer == ANSWER_YES ? world.procs[tgid].started_us / TICK_US : 0;
     return answer;
 }
 

@@ -104,6 +104,16 @@ play()
 }
 
 # bats test_tags=large
+@test "a worker keeps the lock although its main thread has exited" {
+    play threaded_orphan
+}
+
+# bats test_tags=large
+@test "the leader of a session does not pass for a daemon because its main thread has exited" {
+    play threaded_leader
+}
+
+# bats test_tags=large
 @test "a stopped job gets the reason on its standard error, unless the write would block or be unsafe" {
     play notices
 }

@@ -329,6 +329,37 @@ while os.getpgid(worker) != worker or 'S (sleeping)' not in open(f'/proc/{{worke
     assert os.path.exists(f'{host.root}/locks/held')
 
 
+def without_main_thread(detach, work):
+    """A command that detaches, and goes on in a second thread. It then looks like a zombie in /proc."""
+    return (f'{sys.executable} -S -c \'import ctypes, os, subprocess, threading, time; {detach}; '
+            f'threading.Thread(target=lambda: {work}).start(); ctypes.CDLL(None).pthread_exit(0)\'')
+
+
+def threaded_orphan(world):
+    host = world.host('jobs', 1, PATIENT)
+    write(f'{T}/job', (MKDIR + without_main_thread('os.setpgrp()', 'time.sleep(1000)') +
+                       ' & until grep -q zombie /proc/$!/status; do :; done').encode())
+    Job(host, 'locks/held', f'set -m; bash {T}/job; sleep 1000')
+    wait_for_log(host, r'event=lock_kept worker=\d+ .*path=\S*/locks/held\n')
+    assert os.path.exists(f'{host.root}/locks/held')
+
+
+def threaded_leader(world):
+    """The supervisor sees the group of `timeout` only when the leader is too old for the first child of a daemon."""
+    host = world.host('jobs', 1, PATIENT)
+    for name in 'seen', 'old':
+        os.mkfifo(f'{T}/{name}')
+    leader = without_main_thread('os.setsid()', 'subprocess.call(["bash", "-c", os.environ["WORK"]])')
+    job = Job(host, 'locks/held', f'{MKDIR}{leader} & read <{T}/seen; sleep 0.2; timeout 1h cat {T}/old >/dev/null; kill $!; wait')
+    job.expect_to_work()
+    for name, groups in ('seen', 2), ('old', 3):
+        wait_until(lambda groups=groups: guarded_groups(host) == groups, f'the supervisor knows {groups} groups')
+        write(f'{T}/{name}', b'\n')
+    wait_for_log(host, r'event=lock_kept worker=\d+ .*path=\S*/locks/held\n')
+    job.expect_to_work()
+    assert os.path.exists(f'{host.root}/locks/held')
+
+
 def named_like_lock(world):
     """A script has the name of the lock that it takes by itself. Its caller goes on, so a lock of the caller would stay."""
     host = world.host('jobs', 1, PATIENT)

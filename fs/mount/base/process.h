@@ -116,7 +116,10 @@ struct thread_progress process_progress(pid_t tid);
 enum answer process_is_interactive_shell(pid_t tgid);
 
 /* Finds the start time of a thread in ticks since boot. The id and this time together identify it. A zombie has exited. */
-enum answer process_started(pid_t tid, uint64_t *out_ticks);
+enum answer process_thread_started(pid_t tid, uint64_t *out_ticks);
+
+/* The same for a process, which lives until its last thread has exited. */
+enum answer process_started(pid_t tgid, uint64_t *out_ticks);
 
 /* True if the blocked thread `tid` is exiting because of a signal. This test needs ptrace access. Returns false if the
  * cause is unknown. */

@@ -75,7 +75,7 @@ static bool applies_to_file(const struct handover_condition *condition, const st
 static struct handover_process identify(pid_t pid)
 {
     struct handover_process id = {.pid = pid};
-    (void)process_started(pid, &id.started); /* Without a time, the pid alone must do. */
+    (void)process_thread_started(pid, &id.started); /* Without a time, the pid alone must do. */
     return id;
 }
 
@@ -104,7 +104,7 @@ static bool may_live(const struct handover_process *id, bool is_process)
     if (id->pid == 0) {
         return false;
     }
-    switch (process_started(id->pid, &started)) {
+    switch (process_thread_started(id->pid, &started)) {
     case ANSWER_YES:
         return id->started == 0 || started == id->started;
     case ANSWER_NO:
