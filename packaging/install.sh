@@ -25,7 +25,8 @@ files()
     for page in packaging/man/*; do
         echo "$page share/man/man${page##*.}/${page##*/}"
     done
-    for program in quorumctl quorumd quorumfs quorumfs-backends; do # bash loads completions by program name
+    # bash loads completions by program name.
+    for program in quorumctl quorumd quorumfs quorumfs-backends work-queue.sh floating-address.sh; do
         echo "packaging/completion/quorumfs.bash share/bash-completion/completions/$program.bash"
     done
     for example in packaging/quorumd.conf.example packaging/examples/*; do

@@ -106,6 +106,8 @@ systemd-sysusers quorumfs-server.conf
 %{_datadir}/bash-completion/completions/quorumctl.bash
 %{_datadir}/bash-completion/completions/quorumfs.bash
 %{_datadir}/bash-completion/completions/quorumfs-backends.bash
+%{_datadir}/bash-completion/completions/work-queue.sh.bash
+%{_datadir}/bash-completion/completions/floating-address.sh.bash
 %{_datadir}/doc/%{name}/README.md
 %{_datadir}/doc/%{name}/docs
 %{_datadir}/doc/%{name}/examples

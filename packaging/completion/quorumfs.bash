@@ -85,10 +85,14 @@ _quorumfs()
         fi
         ;;
     :*)
-        if [[ ($1 == *quorumctl || $1 == *quorumfs-backends) && $arguments -eq 0 ]]; then
+        case $1:$arguments in
+        *quorumctl:0 | *quorumfs-backends:0 | *work-queue.sh:0)
             [ "$command" != help ] || help=$(_quorumfs_help "$1")
             mapfile -t COMPREPLY < <(compgen -W "$(grep -v '^-' <<<"$help")" -- "$word")
-        fi
+            ;;
+        *work-queue.sh:2) [ "${words[1]}" = put ] || mapfile -t COMPREPLY < <(compgen -c -- "$word") ;;
+        *floating-address.sh:1) mapfile -t COMPREPLY < <(cd /sys/class/net 2>/dev/null && compgen -d -- "$word") ;;
+        esac
         ;;
     esac
     if [ "${#COMPREPLY[@]}" -gt 0 ]; then
@@ -99,4 +103,4 @@ _quorumfs()
     fi
 }
 
-complete -F _quorumfs quorumctl quorumd quorumfs quorumfs-backends
+complete -F _quorumfs quorumctl quorumd quorumfs quorumfs-backends work-queue.sh floating-address.sh

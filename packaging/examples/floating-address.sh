@@ -23,6 +23,16 @@ refuse()
     exit 2
 }
 
+show_help()
+{
+    cat <<'TEXT'
+Usage: floating-address.sh ADDRESS/LENGTH DEVICE
+Give DEVICE an IPv4 address while this host leads. Start the script with
+'quorumctl elect'. See floating-address.sh(1).
+TEXT
+    exit 0
+}
+
 read_clock() { IFS=. read -r now _ </proc/uptime; }
 
 check_arguments()
@@ -68,6 +78,7 @@ keep_address()
     done
 }
 
+[ "${1:-}" != --help ] || show_help
 [ $# -eq 2 ] || refuse "usage: floating-address.sh ADDRESS/LENGTH DEVICE"
 prefix=$1 address=${1%/*} device=$2
 check_arguments

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Tests the bash completion of the three programs. The completion parses their --help, so it needs no list of options.
+# Tests the bash completion of the programs and scripts. The completion parses their --help, so it needs no list of options.
 #
 # bats file_tags=large
 
@@ -77,4 +77,14 @@ long_options() { sed -nE 's/^ +(-., )?(--[a-z-]+).*/\2/p' | sort; }
     [ "$(offers "quorumfs -o sync,read=p")" = pinned ]
     [ "$(offers "quorumfs -o sync,noex")" = sync,noexec ]
     [ "$(offers "quorumctl lock /a -- bas" | grep -x -m 1 bash)" = bash ]
+}
+
+@test "the scripts of the queue and of the floating address are completed" {
+    local QUORUMFS_BIN=packaging/examples
+    [ "$(offers "work-queue.sh ")" = "$(printf 'put\nserve\nwork')" ]
+    [ "$(offers "work-queue.sh serve /mnt/q/queue bas" | grep -x -m 1 bash)" = bash ]
+    [ -z "$(offers "work-queue.sh put /mnt/q/queue bas")" ]
+    [ "$(offers "floating-address.sh 192.0.2.10/24 l" | grep -x lo)" = lo ]
+    [ -z "$(offers "floating-address.sh l")" ]
+    "$QUORUMFS_BIN/floating-address.sh" --help | grep '^Usage: '
 }
