@@ -7,7 +7,7 @@ load ../lib/mounts
 
 own_replicas
 
-# reads_in_outage COUNT [OPTION]
+# reads_in_outage COUNT|pairs [OPTION]
 reads_in_outage()
 {
     needs_root
@@ -41,4 +41,8 @@ reads_in_outage()
 
 @test "and without the name cache" {
     reads_in_outage 200 no_name_cache
+}
+
+@test "and if a second change comes before the mount has fetched the first" {
+    reads_in_outage pairs
 }

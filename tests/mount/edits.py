@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a host has read stays readable in an outage, however it was changed since (docs/reference/filesystem.md, "Caching").
 
-    edits.py REPLICA_PID COUNT
+    edits.py REPLICA_PID COUNT|pairs
 
 Each case has a directory of its own. It crosses a change, the host that makes it, the reader, and the kind of attributes.
 $A reads all cases, the changes are made, $A settles, the replica is killed, and $A reads again. COUNT cases are chosen,
 or all for 0. SEED chooses them, their sizes and their order, and an earlier change for some; with SOAK it is random.
+`pairs` crosses each change with an earlier one by $B instead, on a file whose data is too large for an event.
 """
 import errno
 import itertools
@@ -41,7 +42,7 @@ class Case:
         self.top, self.change, self.host, self.reader, self.attributes = f'case{number}', change, host, reader, attributes
         self.dir, self.name = 'dir', 'link' if change in LINK_CHANGES else 'file'
         self.data = b'old' + b'.' * chance.choice([0, 100, 9000])
-        self.earlier = chance.choice([None, None, *IN_PLACE])
+        self.earlier, self.earlier_host = chance.choice([None, None, *IN_PLACE]), host
         self.mount = B
 
     def __str__(self):
@@ -209,6 +210,12 @@ def rename(case):
     case.name = 'renamed'
 
 
+def rename_twice(case):
+    os.rename(case.at('file'), case.at('away'))
+    os.rename(case.at('away'), case.at('renamed'))
+    case.name = 'renamed'
+
+
 def rename_and_back(case):
     os.rename(case.at('file'), case.at('away'))
     os.rename(case.at('away'), case.at('file'))
@@ -261,9 +268,20 @@ IN_PLACE = [rewrite, append, touch, add_neighbour, setfattr]
 LINK_CHANGES = [switch_link, remake_link]
 CHANGES = [*IN_PLACE, *LINK_CHANGES, truncate, chmod, chmod_dir, setfacl, chown, remove_neighbour, sed, rsync, replace,
            replace_by_unread, replace_from_elsewhere, replace_with_backup, remove_and_create, remove_and_link, link_unnamed,
-           swap, add_hard_link, rename, rename_and_back, rename_dir]
+           swap, add_hard_link, rename, rename_twice, rename_and_back, rename_dir]
 REVOCATIONS = [close, close_dir, ban, ban_from_dir, remove_acl, replace_by_closed]
 ATTRIBUTES = 'nothing', 'acl', 'default', 'user', 'large'
+
+
+def all_pairs():
+    pairs = []
+    for earlier, change, host in itertools.product([rewrite, append, setfacl, replace, remove_and_create], CHANGES, (A, B)):
+        if change in (rename, rename_twice) and earlier in (replace, remove_and_create):
+            continue  # $A has read neither that file nor that name.
+        case = Case(len(pairs), change, host, OTHER, chance.choice(ATTRIBUTES))
+        case.earlier, case.earlier_host, case.data = earlier, B, b'old' + b'.' * 9000
+        pairs.append(case)
+    return pairs
 
 
 def check(cases, is_right):
@@ -280,9 +298,12 @@ def check(cases, is_right):
 
 def make_changes(cases):
     for case in cases:
-        case.mount = case.host
         if case.earlier:
+            case.mount = case.earlier_host
             case.earlier(case)
+        if case.earlier_host != case.host:
+            sync(case.host)
+        case.mount = case.host
         case.change(case)
     sync(B, A)
 
@@ -307,7 +328,10 @@ os.umask(0o022)
 kinds = [*itertools.product(CHANGES, (A, B), (OWNER, OTHER), ATTRIBUTES),
          *2 * [*itertools.product(REVOCATIONS, (A, B), [OTHER], ATTRIBUTES)]]
 kinds = [kind for kind in kinds if kind[0] is not remove_acl or kind[3] in ('acl', 'default')]
-cases = [Case(number, *kind) for number, kind in enumerate(chance.sample(kinds, int(ARGS[1]) or len(kinds)))]
+if ARGS[1] == 'pairs':
+    cases = all_pairs()
+else:
+    cases = [Case(number, *kind) for number, kind in enumerate(chance.sample(kinds, int(ARGS[1]) or len(kinds)))]
 # The mount gets no time to fetch anything after these.
 late = [case for case in cases if case.change in REVOCATIONS and chance.random() < 0.5]
 for case in cases:

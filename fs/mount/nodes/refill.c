@@ -126,8 +126,11 @@ static bool is_in_use(const struct inode *inode)
     if (inode == NULL) {
         return false;
     }
-    bool is_held = inode_has_lookups(inode) || inode->refills > 0;
-    return inode->nlookup[FACE_DIR] > 0 || (inode->is_wanted && inode->content != NULL && is_held);
+    /* A followed file has no content between a large change and its fetch. */
+    if (inode->refills > 0 || inode->nlookup[FACE_DIR] > 0) {
+        return true;
+    }
+    return inode->is_wanted && inode->content != NULL && inode_has_lookups(inode);
 }
 
 /* `has_node` is true if the name still exists. A name is followed from the time when it loses cached data. */
@@ -188,6 +191,14 @@ void refill_note_own(struct mount *mount, struct inode *dir, const char *name, s
         release_file(refill);
         refill->is_due = true;
         timer_start(mount, &mount->refills->timer, TICK_MS, on_timer);
+    }
+}
+
+void refill_note_own_rename(struct mount *mount, const struct inode *inode, const struct inode *dir,
+                            const char *name, size_t len)
+{
+    if (inode != NULL && inode->refills > 0) {
+        note_name(mount, dir->ino, wire_bytes(name, len), inode->ino, true /* has_node */);
     }
 }
 

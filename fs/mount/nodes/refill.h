@@ -17,6 +17,11 @@ void refill_note_event(struct mount *mount, const Wire__Event *event);
  * file that had the name. */
 void refill_note_own(struct mount *mount, struct inode *dir, const char *name, size_t len);
 
+/* Call when this host has renamed `inode` to this name: after refill_note_own for the new name, and before that for the
+ * old name, which releases the file. `inode` may be NULL. */
+void refill_note_own_rename(struct mount *mount, const struct inode *inode, const struct inode *dir,
+                            const char *name, size_t len);
+
 /* Call when the node's ACL may have changed. Fetches it soon, if programs use the node. */
 void refill_acl(struct mount *mount, struct inode *inode);
 

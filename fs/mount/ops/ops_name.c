@@ -15,6 +15,7 @@
 #include "fs/mount/nodes/losses.h"
 #include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/refill.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/publish/unnamed.h"
 #include "fs/mount/tasks/path_check.h"
@@ -299,8 +300,9 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
         inode_unref(mount, task->inode);
         task->inode = target;
     }
-    ops_name_changed(mount, from->parent, from->name, from->name_len);
     ops_name_changed(mount, rename->to_parent, rename->to_name, rename->to_name_len);
+    refill_note_own_rename(mount, inode, rename->to_parent, rename->to_name, rename->to_name_len);
+    ops_name_changed(mount, from->parent, from->name, from->name_len);
     learn_names(rename, answer);
     if (inode != NULL) {
         inode_set_name(inode, rename->to_parent->ino, rename->to_name, rename->to_name_len);
