@@ -570,7 +570,9 @@ static void follow_serving(struct replica *replica)
         bool asked = replica_ask_read_index(replica, READ_FOR_SERVING, 0) == ERR_OK;
         replica->loop->serving_asked_ms = asked ? replica->now_ms : 0;
     }
-    if (PLANT(SERVE_EARLY, true, replica->loop->serving_index <= replica->applied_index)) {
+    bool is_ready = replica->loop->serving_index <= replica->applied_index &&
+                    !agreement_awaits_first_level(replica, replica->loop->serving_asked_ms);
+    if (PLANT(SERVE_EARLY, true, is_ready)) {
         replica->serving = true;
         log_info("replica", "serving", "applied=%" PRIu64 " leader=%" PRIu64,
                  replica->applied_index, replica->leader);

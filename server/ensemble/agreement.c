@@ -22,8 +22,11 @@
 #include <string.h>
 
 #include "common/base/logging.h"
+#include "common/base/version.h"
 
 #define SEND_MS 1000u /* interval for sending digests */
+/* The longest wait for the first level. It has a limit, because the level cannot rise while a member is down. */
+#define FIRST_LEVEL_MS 5000u
 
 /* ---- digests ---- */
 
@@ -192,6 +195,13 @@ uint32_t agreement_common_level(const struct replica *replica)
         level = peer->feature_level < level ? peer->feature_level : level;
     }
     return level;
+}
+
+bool agreement_awaits_first_level(const struct replica *replica, uint64_t since_ms)
+{
+    return tree_feature_level(replica->tree) == FEATURE_BASE &&
+           agreement_common_level(replica) != FEATURE_BASE &&
+           replica->now_ms - since_ms < FIRST_LEVEL_MS;
 }
 
 static void raise_level(const struct replica *replica)

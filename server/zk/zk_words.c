@@ -46,7 +46,7 @@ static struct replica_host host_of(const struct replica *replica)
  * Monitoring tools rely on that. */
 bool zk_is_serving(const struct replica *replica)
 {
-    /* A new ensemble raises its feature level only after its first election, and opens no session before that. */
+    /* In both cases, ZooKeeper's clients get no new session. */
     if (tree_feature_level(replica->tree) < FEATURE_ZOOKEEPER ||
         tree_unfinished_import(replica->tree) != NULL) {
         return false;

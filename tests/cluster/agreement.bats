@@ -6,6 +6,7 @@
 
 load ../lib/cluster
 load ../lib/load
+load ../lib/slow_sync
 
 # Prints the highest feature level that the program supports.
 newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p'; }
@@ -13,7 +14,6 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
 @test "a replica whose state has diverged stops and says so; the others continue" {
     start_ensemble 3
     start_load x 1 2
-    wait_for 10 has_level 1 "$(newest 1)"
     stop_replica 3
     "$QUORUMFS_TESTS/cluster/diverge" "$T/3/data/store"
     start_replica 3
@@ -37,7 +37,6 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
     write_configs 3
     configure 2 feature_level 2
     start_replicas
-    wait_for 20 has_level 1 2
     ctl 1 create /a x
     ctl 2 sync
     [ "$(level 1) $(level 2)" = "2 2" ]
@@ -59,4 +58,46 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
     has_logged 2 "event=feature_level_unknown level=$newest known=1"
     ctl 1 set /a z
     holds /a z 3
+}
+
+# first_answer_has_all_features COUNT: founds an ensemble on slow disks, which widen the gap between two commits.
+first_answer_has_all_features()
+{
+    local i
+    [ -z "${QUORUMFS_SAN:-}" ] || skip "the library of the test must come first"
+    build_slow_syncs
+    write_configs "$1"
+    for ((i = 1; i <= $1; i++)); do
+        sync_takes 100 "$i"
+        PREFIX=with_slow_syncs start_replica "$i"
+    done
+    for ((i = 1; i <= $1; i++)); do
+        start_ctl "$i" --timeout 60 --json status >"$T/$i/first"
+    done
+    ctl "$1" --timeout 60 history --create /config
+    for ((i = 1; i <= $1; i++)); do
+        wait_for 20 is_true .feature_level "$T/$i/first"
+        is_true '.feature_level == .feature_level_known' "$T/$i/first"
+    done
+}
+
+@test "a new single replica has all features at its first answer" {
+    first_answer_has_all_features 1
+}
+
+@test "each replica of a new ensemble has all features at its first answer" {
+    first_answer_has_all_features 3
+}
+
+@test "a majority serves at the first level if the last member never comes back" {
+    SETTINGS='feature_level = 1' start_ensemble 3
+    for i in 1 2 3; do
+        stop_replica "$i"
+        configure "$i" feature_level
+    done
+    revive 1 2
+    ctl 1 create /a x
+    prints 1 level 2
+    revive 3
+    wait_for 20 has_level 2 "$(newest 2)"
 }

@@ -241,7 +241,6 @@ is_repaired()
 
 @test "the only voter keeps a damaged last group, also if its store still names another voter" {
     start_ensemble 2
-    wait_for 20 has_level 1 16
     ctl 1 verify
     wait_for 20 takes_lead 1
     ctl 1 members remove 2

@@ -18,7 +18,6 @@ tree_has() { curl -sfG --data-urlencode "path=$1" "http://${HTTP[1]}/tree" | is_
     needs_root
     give_http_ports 1
     start_ensemble 3
-    wait_for 20 has_level 1 14
     for name in web1 spare many; do
         ctl 1 key add "$name" >"$T/$name.key"
     done
@@ -52,7 +51,6 @@ tree_has() { curl -sfG --data-urlencode "path=$1" "http://${HTTP[1]}/tree" | is_
 @test "the page shows a deploy's stage, an unhealthy host whose name changes direction, and a dead deploy" {
     give_http_ports 1
     start_ensemble 3
-    wait_for 20 has_level 1 16
     ctl 1 create --dir /config
     ctl 1 history --keep 1d /config
     ctl 1 create /config/nginx v1
@@ -70,7 +68,6 @@ tree_has() { curl -sfG --data-urlencode "path=$1" "http://${HTTP[1]}/tree" | is_
 @test "the page shows how far a rollback is, then the failed deploy, and its pipeline as idle" {
     give_http_ports 1
     start_ensemble 1
-    wait_for 20 has_level 1 20
     ctl 1 create --dir /config
     ctl 1 history --keep 1d /config
     ctl 1 create /config/nginx v1
@@ -87,7 +84,6 @@ tree_has() { curl -sfG --data-urlencode "path=$1" "http://${HTTP[1]}/tree" | is_
 @test "the page shows batches, which commit runs where and unhealthy hosts, and a click leads to its path" {
     give_http_ports 1
     start_ensemble 1
-    wait_for 20 has_level 1 21
     ctl 1 history --create /config
     umask 022
     mkdir -p "$T/app" "$T/db/closed"
@@ -114,7 +110,6 @@ tree_has() { curl -sfG --data-urlencode "path=$1" "http://${HTTP[1]}/tree" | is_
 @test "the page gets no writer, earlier version or size that is not public" {
     give_http_ports 1
     start_ensemble 1
-    wait_for 20 has_level 1 14
     ctl 1 create --dir /config
     ctl 1 history --keep 1d /config
     mount_tree a 1
@@ -137,7 +132,6 @@ own_network() { echo "nsenter --net=/proc/$NETWORK/ns/net"; }
     wait_for 10 test -e "$T/up"
     HTTP=(none 0.0.0.0:8080)
     PREFIX=own_network start_ensemble 1
-    wait_for 20 has_level 1 14
     ctl 1 key add web1 >"$T/web1.key"
     ctl 1 key add spare >/dev/null
     ctl 1 --key "$T/web1.key" ls /

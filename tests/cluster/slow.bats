@@ -118,7 +118,6 @@ term() { field term ctl "$1" --json status; }
 # bats test_tags=timed
 @test "a mount writes and reads a file of 1 MiB on a slow link, and stays with its replica" {
     HOSTS=1 start_netns_ensemble 2
-    wait_for 10 has_level 1 6
     (umask 077 && ctl 1 key add web >"$T/key.web")
     head -c 1000000 /dev/urandom >"$T/data"
     ctl 1 create /b - <"$T/data"

@@ -15,7 +15,6 @@ setup()
     cp "$QUORUMFS_BIN/quorumctl" "$T" # The test users may have no access to the build folder.
     Q=("$T/quorumctl" --server "unix:$T/1/sock")
     APP=$T/a/app
-    wait_for 10 has_level 1 15
     mount_tree a 1
     mkdir "$APP" "$T/new"
     q history --keep 1d /app

@@ -20,7 +20,6 @@ all_list()
 @test "the list, the status and the metrics show the options of mounts, and a reload or remount names unused ones" {
     needs_fuse
     start_ensemble 3
-    wait_for 20 has_level 1 14
     OPTIONS='-o name=web1,stop_jobs,session_timeout=60' mount_tree a 1
     OPTIONS='-o name=web1' mount_tree b 1
     grep -x 'options stop_jobs,session_timeout=60' "$T/a/.quorumfs/status"
@@ -51,7 +50,6 @@ all_list()
 
 @test "each replica lists all hosts and unused keys, also after a restart of all" {
     start_ensemble 3
-    wait_for 20 has_level 1 14
     for name in web1 cron spare; do
         ctl 1 key add "$name" >"$T/$name.key"
     done
@@ -94,7 +92,6 @@ is_refused() { [[ $(remote --timeout 1 --key "$1" ls /config 2>&1) == *'differen
 
 @test "a key is replaced while its mount and its watch keep their sessions, and the host counts once" {
     start_ensemble 1
-    wait_for 20 has_level 1 14
     ctl 1 create --dir /config
     ctl 1 history --keep 1d /config
     ctl 1 key add web1 --path /config >"$T/web1.key"

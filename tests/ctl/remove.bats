@@ -5,14 +5,8 @@
 
 load ../lib/cluster
 
-start_one()
-{
-    start_ensemble 1
-    wait_for 10 has_level 1 "${1:-13}"
-}
-
 @test "a few entries remove a thousand files, and watches and quotas see each one" {
-    start_one
+    start_ensemble 1
     fill_tree 1000
     ctl 1 quota --nodes 2000 /
     before=$(applied 1)
@@ -26,7 +20,7 @@ start_one()
 }
 
 @test "a terminal shows the progress" {
-    start_one
+    start_ensemble 1
     fill_tree 300
     script -qec "quorumctl --server '$(servers)' rm -r /fill" /dev/null </dev/null >"$T/terminal"
     grep -q "removing: 250 nodes" "$T/terminal"
@@ -35,7 +29,7 @@ start_one()
 
 @test "rm -r stops at a node that the caller may not remove, and names it" {
     needs_root
-    start_one
+    start_ensemble 1
     ctl 1 create --dir --mode 777 /open
     ctl 1 create --dir --mode 755 /open/closed
     ctl 1 create $'/open/closed/a\eb' text
@@ -44,7 +38,7 @@ start_one()
 }
 
 @test "rm goes on after a path that it cannot remove, but removes nothing if a path is invalid" {
-    start_one
+    start_ensemble 1
     for path in /a /b /d/c; do
         ctl 1 create -p "$path" text
     done
@@ -56,7 +50,7 @@ start_one()
 }
 
 @test "a key empties its directory, but removes neither that directory nor anything outside" {
-    start_one
+    start_ensemble 1
     fill_tree 10
     ctl 1 create /other text
     ctl 1 key add web --path /fill >"$T/web.key"
@@ -71,7 +65,7 @@ start_one()
 }
 
 @test "until all replicas are upgraded, each node takes an entry" {
-    SETTINGS='feature_level = 11' start_one 11
+    SETTINGS='feature_level = 11' start_ensemble 1
     fill_tree 100
     before=$(applied 1)
     prints 102 field removed ctl 1 --json rm -r /fill

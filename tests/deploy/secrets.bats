@@ -316,7 +316,6 @@ fleet()
     stop_replica 1
     rm -r "$T/1"
     SETTINGS='feature_level = 18' start_ensemble 1
-    wait_for 10 has_level 1 18
     q create --dir /config
     q history --keep 1d /config
     fleet web1

@@ -11,7 +11,6 @@ setup()
 {
     ensemble_setup
     start_ensemble 1
-    wait_for 10 has_level 1 22
     q create --dir /config
     q history --keep 1d /config
     mkdir "$T/new"

@@ -58,7 +58,6 @@ void migrate_admit_begin(struct migration *migration)
     if (migration->dry) {
         return;
     }
-    /* This waits for a new ensemble to reach its level. */
     enum err err = ctl_require_level(ctl, FEATURE_IMPORTS);
     if (err == ERR_OK || err == ERR_OLD_REPLICAS) {
         err = ctl_ask(ctl,
