@@ -486,7 +486,7 @@ void replica_follow_role(struct replica *replica)
         sessions_inherit(replica->sessions, status.term, replica->now_ms);
     }
     if (ready && !replica->leader_ready) {
-        /* Check now, so that a new ensemble raises its feature level without delay. */
+        /* Check now, so that a new ensemble raises its feature level soon. */
         agreement_check(replica);
     }
     replica->leader_ready = ready;

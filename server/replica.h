@@ -102,8 +102,8 @@ uint64_t replica_iteration(struct replica *replica, uint64_t now_ms, int64_t tim
 bool replica_is_notifying(const struct replica *replica);
 
 /* True while this replica serves clients. Before serving, the replica gets a confirmed commit index from the current
- * leader and applies all entries up to that index (docs/internals/consensus.md, "Reads"). It pauses while it is
- * behind. */
+ * leader and applies all entries up to that index (docs/internals/consensus.md, "Reads"). A newly founded ensemble
+ * also waits for its feature level. The replica pauses while it is behind. */
 bool replica_is_serving(const struct replica *replica);
 
 /* True if this replica is not serving and knows no leader, at least `ms` after its start. */

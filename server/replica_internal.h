@@ -28,9 +28,9 @@ struct replica_loop {
     size_t work_left;          /* remaining work budget of this iteration (ITERATION_WORK_MAX) */
     uint64_t log_bytes;        /* total size of all entries applied so far */
     uint64_t polled_log_bytes; /* log_bytes as the store knows it */
-    /* when the read index was requested, or 0 if it was not requested yet */
+    /* when the read index was requested, or 0 if it was not requested yet; the wait for the first level begins then */
     uint64_t serving_asked_ms;
-    /* serving starts once this index is applied; UINT64_MAX if unknown */
+    /* must be applied before serving starts; UINT64_MAX if unknown */
     uint64_t serving_index;
     uint64_t old_commit_index; /* the commit index that the log had recorded before this start */
     bool has_left;             /* this replica was removed and has closed its clients */

@@ -89,7 +89,7 @@ first_answer_has_all_features()
     first_answer_has_all_features 3
 }
 
-@test "a majority serves at the first level if the last member never comes back" {
+@test "a majority serves at the first level while the last member is down" {
     SETTINGS='feature_level = 1' start_ensemble 3
     for i in 1 2 3; do
         stop_replica "$i"

@@ -56,7 +56,6 @@ site() { echo "server { listen 80; $1 }" >nginx/sites-available/default; }
     HOSTS=() WATCHES=() PATH=$QUORUMFS_BIN:$PATH
     start_ensemble 1
     mount_tree a 1
-    wait_for 10 grep -q 'event=feature_level_raised' "$T/1/log"
     cd "$T"
     follow deploy-checkout
     [[ $(readlink nginx/sites-enabled/default) == /etc/nginx/* ]]

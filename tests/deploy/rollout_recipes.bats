@@ -21,7 +21,6 @@ setup()
     PATH=$T/bin:$QUORUMFS_BIN:$PATH
     start_ensemble 1
     mount_tree a 1
-    wait_for 10 grep -q 'event=feature_level_raised' "$T/1/log" # Histories need the raised level.
     mkdir "$A/config"
     ctl 1 history --keep 30d /config
     script reload-workers <"$RELEASED/reload-workers"

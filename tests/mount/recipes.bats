@@ -170,7 +170,6 @@ proxies_show()
 
 @test "two proxies take a renewed certificate, and refuse one with another key" {
     two_hosts
-    wait_for 10 grep -q event=feature_level_raised "$T/1/log"
     read -ra PROXY_PORTS <<<"$(free_ports 2)"
     cd "$T"
     ctl 1 create --dir /config
