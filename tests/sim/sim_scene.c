@@ -171,8 +171,12 @@ static void check_hang(struct sim *sim)
 static void begin_links(struct sim *sim)
 {
     sim->rates.link_bytes_ms = LINK_BYTES_MS * (1 + sim_random(sim, 2));
-    /* Replicas of older releases have one lane. Leases then wait behind the entries. */
+    /* Replicas before 0.2.0 have one lane, so leases wait behind the entries. Their links must be faster: a follower
+     * whose leases wait for 2 s is cut off, and its clients then send their large writes again. */
     sim->rates.has_one_lane = sim_chance(sim, 300000);
+    if (sim->rates.has_one_lane) {
+        sim->rates.link_bytes_ms = 8 * LINK_BYTES_MS;
+    }
     sim->scene.leases_may_end = sim->rates.has_one_lane;
 }
 
