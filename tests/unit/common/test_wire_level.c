@@ -11,7 +11,7 @@
 /* Above every field number and enum value of wire.proto. */
 #define NUMBER_MAX 100u
 
-#define LEVEL_RELEASED 20u /* the level of the last release */
+#define LEVEL_RELEASED 22u /* the level of the last release */
 
 /* How many fields and enum values each level has added, counted at every place where they can occur. */
 struct census {
@@ -59,8 +59,9 @@ static void count_message(struct census *census, const ProtobufCMessageDescripto
 
 TEST(every_operation_read_field_and_enum_value_has_a_level_and_released_levels_stay)
 {
-    static const unsigned released[LEVEL_RELEASED + 1] = {
-        0, 886, 0, 221, 201, 29, 70, 112, 125, 24, 0, 30, 191, 101, 10, 40, 73, 26, 6, 21, 24};
+    static const unsigned released[LEVEL_RELEASED + 1] = {0,   886, 0, 221, 201, 29,  70, 112,
+                                                          125, 24,  0, 30,  191, 101, 10, 40,
+                                                          73,  26,  6, 21,  24,  8,   6};
     struct census census = {0};
 
     count_message(&census, &wire__request__descriptor);
