@@ -13,6 +13,10 @@ export CASES=stale_writes.py
     play living_writers
 }
 
+@test "an append that an outage refuses drops no accepted one, also if the session ends" {
+    play refused_appends
+}
+
 @test "a daemon can write the file that its starter had emptied in an earlier session" {
     play inherited_truncation
 }
