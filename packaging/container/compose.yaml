@@ -34,13 +34,16 @@ services:
     container_name: quorumfs-mount
     command: [mount]
     restart: unless-stopped
+    # Locked jobs have 20 s to end.
+    stop_grace_period: 30s
     environment:
       QUORUMFS_SERVERS: replica1,replica2,replica3
+      QUORUMFS_OPTIONS: stop_jobs,session_timeout=60,publish_after=300
     secrets: [mount.key]
     devices: [/dev/fuse]
     cap_add: [SYS_ADMIN, SYS_PTRACE, LINUX_IMMUTABLE]
     security_opt: ["apparmor=unconfined"]
-    # Lifetimes need to see the processes of other containers.
+    # Locks and lifetimes need to see the processes of other containers. podman-compose 1.0.3 ignores this line.
     pid: host
     volumes: ["/mnt/quorumfs:/mnt/quorumfs:rshared"]
 

@@ -8,6 +8,7 @@
 load ../lib/cluster
 load ../lib/packages
 load ../lib/podman
+load ../lib/recipes
 
 FILES=$BATS_TEST_DIRNAME/../../packaging/container
 IMAGE=localhost/quorumfs
@@ -47,6 +48,14 @@ teardown()
 
 compose() { on_host podman-compose --project-name q "$@" &>>"$T/compose.log"; }
 
+# Starts the mount's container with the arguments of the guide.
+compose_mount()
+{
+    local arguments
+    read -ra arguments < <(block_text compose | sed -n '/ mount$/s/^podman-compose //p')
+    compose "${arguments[@]}"
+}
+
 # Starts an unprivileged application container that bind-mounts the parent of the mount point.
 start_application() { podman run -d --name app --network none -v /mnt/quorumfs:/q:rslave "$IMAGE" sleep infinity; }
 
@@ -54,8 +63,26 @@ in_application() { podman exec app sh -ec "$1"; }
 
 application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
 
-@test "compose: another container uses the mount, also after the mount's container or a replica was replaced" {
-    cp "$FILES/compose.yaml" .
+has_logged() { podman logs "$1" 2>&1 | grep -F "$2"; }
+
+# job_stops_in_a_cut REPLICA...: a locked job in a container of its own gets SIGTERM when these replicas stop answering. The
+# session of the manifests is too long for a test, so the caller has shortened it.
+job_stops_in_a_cut()
+{
+    podman exec "$1" quorumctl create --lifetime lock /locks
+    in_application 'sync /q/tree'
+    podman run -d --name job --network none -v /mnt/quorumfs:/q:rslave "$IMAGE" flock /q/tree/locks/job \
+        sh -c 'trap "echo stopped; exit" TERM; echo works; sleep 1000 & wait'
+    wait_for 30 has_logged job works
+    not in_application 'flock -n /q/tree/locks/job true'
+    podman kill --signal STOP "$@"
+    wait_for 60 has_logged job stopped
+}
+
+shorten_session() { sed 's/stop_jobs,session_timeout=60/stop_jobs,session_timeout=12/' "$1"; }
+
+@test "compose: another container uses the mount, also after the mount's container or a replica was replaced; a cut stops a locked job" {
+    shorten_session "$FILES/compose.yaml" >compose.yaml
     head -c 32 /dev/urandom | base64 >peer.key
     chmod 440 peer.key
     compose up -d replica1
@@ -67,8 +94,8 @@ application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
     podman exec quorumfs-1 quorumctl key add host >mount.key
     on_host mkdir -p /mnt/quorumfs/tree/too-early
     start_application
-    compose up -d mount
-    wait_for 30 in_application 'test -e /q/tree/.quorumfs/status'
+    compose_mount
+    in_application "$(block_text container-wait)"
     in_application 'test -d /q/tree.local-*/too-early'
     in_application 'echo v1 >/q/tree/conf'
     [ "$(podman exec quorumfs-2 quorumctl get /conf)" = v1 ]
@@ -78,7 +105,8 @@ application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
         podman rm --force --time "$seconds" quorumfs-mount
         not in_application 'cat /q/tree/conf'
         not in_application 'echo 1 >/q/tree/heartbeat'
-        compose up -d mount
+        not in_application "$(block_text container-wait | sed 's/timeout 60/timeout 1/')"
+        compose_mount
         wait_for 30 application_reads conf v1
     done
     [ "$(on_host grep -c ' /mnt/quorumfs/tree ' /proc/mounts)" = 1 ]
@@ -89,13 +117,15 @@ application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
     podman kill quorumfs-1
     wait_for 30 in_application 'echo v2 >/q/tree/conf; sync /q/tree/conf'
     [ "$(podman exec quorumfs-3 quorumctl get /conf)" = v2 ]
+    job_stops_in_a_cut quorumfs-2 quorumfs-3
 }
 
 # start_pod MANIFEST NAME: runs a container with the options that the Kubernetes manifest specifies.
 start_pod()
 {
     local options
-    mapfile -d '' options < <(python3 "$BATS_TEST_DIRNAME/pod.py" "$FILES/kubernetes/$1.yaml" options "$2")
+    shorten_session "$FILES/kubernetes/$1.yaml" >manifest.yaml
+    mapfile -d '' options < <(python3 "$BATS_TEST_DIRNAME/pod.py" manifest.yaml options "$2")
     on_host install -d -g 2181 -m 2775 "/run/$2/"{run,data,data/lost+found}
     podman run -d --network pods "${options[@]}"
 }
@@ -112,7 +142,7 @@ make_secret()
         chgrp "$3" "$2"; chmod 440 "$2"' - "$@"
 }
 
-@test "kubernetes: a replica that waits for the others is alive but not ready; the pods form an ensemble and mount it" {
+@test "kubernetes: a replica that waits for the others is alive but not ready; the pods form an ensemble and mount it; a cut stops a locked job" {
     ready=$(probe_of replicas readiness)
     podman network create pods
     head -c 32 /dev/urandom | base64 | make_secret quorumfs-peer peer.key 2181
@@ -140,12 +170,11 @@ make_secret()
     on_host setfattr -n user.znode.lifetime -v process /mnt/quorumfs/tree/services
     in_application ': >/q/tree/services/web; test -e /q/tree/services/web'
     wait_for 10 in_application 'test -d /q/tree/services; test ! -e /q/tree/services/web'
+    job_stops_in_a_cut quorumfs-0 quorumfs-1 quorumfs-2
 }
 
 # answer_in CONTAINER ADDRESS PATH: prints the answer of the container's own HTTP port.
 answer_in() { podman exec "$1" bash -ec "exec 3<>/dev/tcp/$2/8080; printf 'GET $3 HTTP/1.0\r\n\r\n' >&3; cat <&3"; }
-
-has_logged() { podman logs "$1" 2>&1 | grep -F "$2"; }
 
 @test "a replica listens on IPv4 and IPv6, keeps the tree off its page, and reads renewed secrets" {
     mkdir secrets

@@ -18,7 +18,7 @@ spec:
     - name: wait-for-tree
       image: localhost/quorumfs
       imagePullPolicy: IfNotPresent
-      command: [sh, -c, "until [ -e /q/tree/.quorumfs/status ]; do sleep 1; done"]
+      command: [sh, -c, "until grep -qs state /q/tree/.quorumfs/status; do sleep 1; done"]
       securityContext: &unprivileged
         allowPrivilegeEscalation: false
         capabilities: {drop: [ALL]}

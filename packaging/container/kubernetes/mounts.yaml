@@ -16,8 +16,10 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Lifetimes need to see the processes of other pods.
+      # Locks and lifetimes need to see the processes of other pods.
       hostPID: true
+      # Locked jobs have 20 s to end.
+      terminationGracePeriodSeconds: 30
       priorityClassName: system-node-critical
       # The mount must be wherever an application can be, and must not be evicted before it.
       tolerations: [{operator: Exists}]
@@ -33,7 +35,7 @@ spec:
             - name: QUORUMFS_SERVERS
               value: quorumfs-0.quorumfs,quorumfs-1.quorumfs,quorumfs-2.quorumfs
             - name: QUORUMFS_OPTIONS
-              value: name=$(NODE)
+              value: name=$(NODE),stop_jobs,session_timeout=60,publish_after=300
             - name: QUORUMFS_SECRETS
               value: /etc/quorumfs/secrets
           readinessProbe:

@@ -45,6 +45,7 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       hostPID: true
+      terminationGracePeriodSeconds: 30
       priorityClassName: system-node-critical
       tolerations: [{operator: Exists}]
       containers:
@@ -59,7 +60,7 @@ spec:
             - name: QUORUMFS_SERVERS
               value: quorumfs-0.quorumfs,quorumfs-1.quorumfs,quorumfs-2.quorumfs
             - name: QUORUMFS_OPTIONS
-              value: name=$(NODE)
+              value: name=$(NODE),stop_jobs,session_timeout=60,publish_after=300
             - name: QUORUMFS_SECRETS
               value: /etc/quorumfs/secrets
           readinessProbe:
