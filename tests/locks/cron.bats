@@ -126,8 +126,8 @@ takes_over()
     at 3 systemctl start mnt-q.mount
 }
 
-@test "so does a shutdown that another unit delays" {
-    at 2 systemd-run -p ExecStop="sh -c 'until [ -e /srv/beats/judged ]; do sleep 1; done'" sleep infinity
+@test "so does a shutdown that a unit delays after the unmount" {
+    at 2 systemd-run -p Before=quorumfs@q.service -p ExecStop="sh -c 'until [ -e /srv/beats/judged ]; do sleep 1; done'" sleep infinity
     shut_down 2 3>&- &
     takes_over 3
     on_host touch /mnt/beats/judged

@@ -165,3 +165,82 @@ for _ in 1 2; do
 done
 SCRIPT
 }
+
+@test "the replica and the mounts are protected from the OOM killer, and agents are not" {
+    with_a_replica <<'SCRIPT'
+printf 'SERVERS=%s\nMOUNTPOINT=/mnt/q\n' "$SOCKET" >/etc/quorumfs/mounts/q
+echo "$SOCKET /mnt/f quorumfs _netdev 0 0" >/etc/fstab
+systemctl daemon-reload
+for unit in quorumd quorumfs@q mnt-f.mount; do
+    [ "$(systemctl show -P OOMScoreAdjust "$unit")" = -900 ]
+done
+for unit in quorumfs-watch@a quorumfs-register@a quorumfs-snapshot; do
+    [ "$(systemctl show -P OOMScoreAdjust "$unit")" -ge 0 ]
+done
+SCRIPT
+}
+
+@test "a mount precedes Docker and Podman, unless it needs one of them" {
+    with_a_replica <<'SCRIPT'
+cd /etc/systemd/system
+printf 'SERVERS=%s\nMOUNTPOINT=/mnt/q\n' "$SOCKET" >/etc/quorumfs/mounts/q
+echo "$SOCKET /mnt/f quorumfs _netdev 0 0" >/etc/fstab
+# precede UNIT...: only these mounts precede the engines.
+precede()
+{
+    systemctl daemon-reload
+    for engine in docker podman-restart; do
+        [ "$(for unit in mnt-f.mount quorumfs@q; do
+            ! systemctl show -P Before "$unit" | grep -qwF "$engine.service" || echo "$unit"
+        done | xargs)" = "$*" ]
+    done
+}
+precede mnt-f.mount quorumfs@q
+
+: "a container that stops together with the mount saves its state"
+printf '%s\n' '[Service]' Type=oneshot RemainAfterExit=yes 'ExecStart=test -e /mnt/q/conf' \
+    'ExecStop=/bin/sleep 1' 'ExecStop=/bin/touch /mnt/q/saved' >docker.service # duration: an unmount that does not wait
+printf '%s\n' '[Unit]' 'Wants=docker.service quorumfs@q.service' >both.target
+systemctl daemon-reload
+systemctl start both.target
+systemctl is-active docker
+systemctl stop docker quorumfs@q
+quorumctl rm /saved
+
+: "the replica runs in a container"
+mkdir quorumfs@.service.d
+printf '%s\n' '[Unit]' After=docker.service '[Service]' ExecStart=true >container@.service
+printf '[Unit]\r\nAfter = other.service container@replica.service\r\n' >quorumfs@.service.d/replica.conf
+precede mnt-f.mount
+sed -i 's/_netdev/&,x-systemd.after=docker.service/' /etc/fstab
+precede
+rm quorumfs@.service.d/replica.conf
+precede quorumfs@q
+printf '%s\n' '[Unit]' After=docker.service Before=quorumd.service '[Service]' ExecStart=true >disk.service
+precede
+SCRIPT
+}
+
+@test "the guide's container on a joined host sees only its path, through a late mount and a restart" {
+    load ../lib/recipes
+    with_a_replica <<SCRIPT
+$(block_text container-key | sed "s/ssh web1/sh -c/")
+mkdir -p /mnt/shop/tree /mnt/image
+ln -s usr/{bin,lib,lib64} /mnt/image
+printf '%s\\n' '#!/bin/sh' 'ls /q/tree >/q/tree/started' 'while sleep 0.1; do cp /q/tree/question /q/tree/answer; done' >/usr/bin/shop
+chmod +x /usr/bin/shop
+printf '[engine]\\nruntime = "runc"\\ncgroup_manager = "cgroupfs"\\n[containers]\\ndefault_ulimits = []\\n' >/etc/containers/containers.conf
+docker() { podman --storage-driver vfs --root /mnt/storage "\$1" --network none --pids-limit 0 -v /usr:/usr:ro "\${@:2}"; }
+answers() { await sh -c "quorumctl get /shop/answer | grep -x \$1"; }
+mount --make-rshared /
+$(block_text container-run | sed 's|IMAGE|--rootfs /mnt/image|')
+$(block_text container-mount | sed 's/host1,host2,host3/127.0.0.1/')
+echo late >/mnt/shop/tree/question
+answers late
+quorumctl get /shop/started | not grep conf
+systemctl restart quorumfs@shop
+echo restarted >/mnt/shop/tree/question
+answers restarted
+podman --storage-driver vfs --root /mnt/storage rm --all --force --time 0
+SCRIPT
+}

@@ -55,7 +55,7 @@ struct stop_facts {
     uint32_t timeout_ms; /* of the session */
     bool is_strict;
     bool is_unmounting;
-    bool is_shutdown;         /* the host shuts down, and the tree is unmounted */
+    bool is_shutdown;         /* the host shuts down, and the mount is ending */
     bool has_lost_server;     /* the serving process has ended */
     bool has_missed_watchdog; /* the supervisor was frozen, so the watchdog has fired */
     bool has_ended;           /* no process of the job is left; it is known only after STOP_RUNS */
