@@ -60,7 +60,7 @@ void notify_begin(struct replica *replica, uint64_t index, const struct tree_res
 static void notify_change(struct replica *replica, const struct notifier *notifier, size_t at)
 {
     const struct tree_result *result = &notifier->result;
-    /* Only mounts use the flag `unfinished`. So if nothing else has changed, ZooKeeper clients hear nothing. */
+    /* Only mounts use `unfinished` and `stays_open`. So if nothing else has changed, ZooKeeper clients hear nothing. */
     bool is_for_all = !result->changes[at].only_finished;
 
     if (is_for_all) {

@@ -5,7 +5,7 @@
 #
 #   SUBJECTS='names watchers' make soak-promises SEED=n SECONDS=60
 #
-# With MIRROR=1 the host `far` has a mirror of the whole tree.
+# With MIRROR=1 the host `far` has a mirror of the whole tree. PUBLISH_AFTER=SECONDS gives all mounts that option.
 
 load ../lib/ensemble
 
@@ -61,6 +61,12 @@ play()
 # bats test_tags=large
 @test "they hold with the system calls of Linux 5.4" {
     KERNEL=5.4 PROMISE_SECONDS=20 play
+}
+
+# The limit is too short for the subject whole_files on a busy machine.
+# bats test_tags=large
+@test "a file that is published in parts gives one CLOSE_WRITE, also across reloads and broken links" {
+    PUBLISH_AFTER=1 SUBJECTS='open_files watchers' PROMISE_SECONDS=10 play
 }
 
 # The locks of the other subjects make most reloads wait.

@@ -29,7 +29,7 @@ import traceback
 import journal
 import troubles
 from program import Crowd, Program
-from world import World, sync
+from world import PUBLISH_AFTER, World, sync
 
 SUBJECTS = [
     'durability',
@@ -44,8 +44,8 @@ SUBJECTS = [
     'once',
     'outage',
     'mirror',
-]
-ROUND_SECONDS = 4
+] + ['open_files'] * bool(PUBLISH_AFTER)
+ROUND_SECONDS = 4 + int(PUBLISH_AFTER or 0)
 SCENE_CHANCE = 0.2  # of each scene, in each round but the first
 
 

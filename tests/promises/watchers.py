@@ -34,6 +34,16 @@ def look_at(path):
         return None
 
 
+def events_of(fd):
+    """Yields the watch, the mask and the name of each event that inotify has queued."""
+    while select.select([fd], [], [], 0)[0]:
+        data, at = os.read(fd, 1 << 16), 0
+        while at < len(data):
+            watch, mask, _, length = struct.unpack_from('iIII', data, at)
+            yield watch, mask, data[at + 16:at + 16 + length].rstrip(b'\0').decode()
+            at += 16 + length
+
+
 class Editor(Program):
     hosts = ('near', 'far')
 
@@ -88,16 +98,9 @@ class Watcher(Program):
         looks = {name: look_at(self.path(f'{directory}/{name}')) for name in os.listdir(self.path(directory))}
         return {name: look for name, look in looks.items() if look is not None}
 
-    def events(self):
-        while select.select([self.fd], [], [], 0)[0]:
-            data, at = os.read(self.fd, 1 << 16), 0
-            while at < len(data):
-                watch, mask, _, length = struct.unpack_from('iIII', data, at)
-                yield self.watched[watch], mask, data[at + 16:at + 16 + length].rstrip(b'\0').decode()
-                at += 16 + length
-
     def step(self):
-        for directory, mask, name in self.events():
+        for watch, mask, name in events_of(self.fd):
+            directory = self.watched[watch]
             self.note(f'event {mask:#x} {directory}/{name}')
             if not name:
                 self.picture[directory] = self.scan(directory)

@@ -16,6 +16,7 @@ from link import Link
 T, BIN = os.environ['T'], os.environ['QUORUMFS_BIN']
 ON_KERNEL = [f'{os.environ["QUORUMFS_TESTS"]}/mount/older_kernel', os.environ['KERNEL']] if 'KERNEL' in os.environ else []
 PATIENCE = 30 * int(os.environ.get('SLOWNESS', 1))  # seconds
+PUBLISH_AFTER = os.environ.get('PUBLISH_AFTER')  # seconds, for all mounts
 NOBODY = 65534
 SMALL_DISK = f'{T}/disk'
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -224,6 +225,8 @@ class World:
 
     def host(self, name, first, options, is_remote=False, **limits):
         """Returns the host of this name, mounted. A scene that needs a host of its own unmounts it at its end."""
+        if PUBLISH_AFTER and 'publish_after' not in options:
+            options += f',publish_after={PUBLISH_AFTER}'
         if name not in self.hosts:
             self.hosts[name] = Host(name, self.replicas, first, options, is_remote, **limits)
         if self.hosts[name].holder is None:

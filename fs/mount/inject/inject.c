@@ -350,6 +350,8 @@ void inject_answered(struct injection *injection, struct inject_op *op, struct i
     repeat_on_other_kinodes(injection->mount, op);
     op->order = NULL;
     if (is_done) {
+        op->node->awaits_close = op->what.kind == INJECT_MODIFY ||
+                                 (op->node->awaits_close && !inject_opens(op->what.kind));
         injection->stats.done++;
         op_end(injection, op);
     } else {

@@ -99,6 +99,17 @@ static void queue(const struct difference *difference, Wire__EventKind kind,
     inject_queue_event(difference->injection, event, &before);
 }
 
+/* Injects the close of a file that was published in parts. */
+static void queue_close(const struct difference *difference, const struct copy_name *name)
+{
+    Wire__Attr attr = name->node->attr;
+    Wire__Event *event = WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_ATTR, .ino = attr.ino,
+                              .attr = &attr, .parent = parent_of(difference, name),
+                              .name = text_of(name), .closed = true, .only_finished = true);
+    const struct inject_before before = inject_before(difference->injection->mount, event);
+    inject_queue_event(difference->injection, event, &before);
+}
+
 static void inject_leaving(const struct difference *difference, const struct copy_name *name)
 {
     const struct copy_node *occupant = occupant_in(difference->next, name);
@@ -132,6 +143,8 @@ static void inject_arriving(const struct difference *difference, const struct co
     }
     if (old->attr.mzxid != attr->mzxid || old->attr.mtime_ns != attr->mtime_ns) {
         queue(difference, WIRE__EVENT_KIND__EVENT_DATA, name, NULL);
+    } else if (old->attr.stays_open && !attr->stays_open) {
+        queue_close(difference, name);
     }
     if (old->attr.aversion != attr->aversion || old->attr.mode != attr->mode ||
         old->attr.uid != attr->uid || old->attr.gid != attr->gid) {

@@ -92,6 +92,21 @@ TEST_F(finishing_changes_no_version_and_no_time)
     expect_attr("/f", .unfinished == false, .version == 0, .aversion == 0, .ctime_ns == ctime_ns);
 }
 
+TEST_F(a_file_stays_open_until_its_close_or_a_whole_write)
+{
+    make_and_chmod();
+    raise_level(FEATURE_OPEN_FILES);
+    assert_ok(write_with("/f", .append = wire_text("part"), .stays_open = true));
+    reopen();
+    assert_ok(set_attr("/f", .finishes = true, .closes = true, .set_mtime = true)); /* touch(1) */
+    expect_attr("/f", .stays_open, .permissions_set == 0);
+    assert_ok(set_attr("/f", .finishes = true, .closes = true));
+    expect_attr("/f", .stays_open == false, .version == 1);
+    assert_ok(write_with("/f", .append = wire_text("part"), .stays_open = true));
+    assert_ok(write_text("/f", "whole"));
+    expect_attr("/f", .stays_open == false);
+}
+
 TEST_F(a_directory_cannot_be_unfinished)
 {
     assert_err(create_unfinished(NODE_DIR), ERR_MALFORMED);
