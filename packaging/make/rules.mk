@@ -137,6 +137,11 @@ $(BUILD)/obj/planted/%.o: %.c $(BUILD)/flags | $(WIRE).h
 $(BUILD)/tests/fleet/fleet: $(call objects,$(SOURCES_fleet:%=planted/%)) $(LIBS_all)
 	$(call link,$(LIBS_test))
 
+# The planted object replaces that of the archive.
+$(FORGETFUL_MOUNT): $(call objects,$(addprefix planted/,fs/mount/nodes/name_cache.c tests/promises/forgetful_mount.c) fs/mount/main.c) \
+	$(BUILD)/version.o $(LIB_mount) $(LIB_fsclient) $(LIB_net) $(LIB_common)
+	$(call link,$(LIBS_fuse) $(LIBS_fs) $(LIBS_common))
+
 wrapped_calls = $$(sed -n 's/^WRAP.\([a-z0-9_]*\),.*/-Wl,--wrap=\1/p' tests/jobs/calls.c)
 $(BUILD)/tests/jobs/jobs: $(call objects,$(SOURCES_jobs:%=planted/%)) $(LIB_common)
 	$(call link,$(LIBS_common),$(wrapped_calls))

@@ -17,8 +17,9 @@ from jobs_clients import OURS, T, cpu_of, mount, run, running, wait_until
 
 NOBODY = 'setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'
 PACKAGES = 'asyncio', 'email', 'http', 'json', 'logging', 'unittest', 'xml'
-UNUSED_GROUP = 65533
+UNUSED_GROUP = 65525
 CHANGED_FILES = 50  # in one round
+ARRIVALS = 10  # likewise
 QUIET_S = 3.5  # name_cache caches no younger name
 ROUND_S = float(os.environ.get('ROUND', 3))
 daemons = []  # the processes behind the filesystem that is being measured
@@ -64,6 +65,10 @@ def stat(top, calls=30000):
     return command_cost('perl', '-e', f'stat $ARGV[0] or die for 1 .. {calls}', top / 'site/src/C0.php') / calls
 
 
+def missing(top, calls=30000):
+    return command_cost('perl', '-e', f'stat $ARGV[0] and die for 1 .. {calls}', top / 'site/src/missing.php') / calls
+
+
 def cat(top, calls=10000):
     return command_cost('cat', *[top / 'site/src/C0.php'] * calls) / calls
 
@@ -92,23 +97,28 @@ def serve(command_for, page):
         return cost(fetch, lambda: cpu_of([server.pid]))
 
 
-def nginx(top):
+def nginx(top, page='index.html', settings=''):
     def command(address):
         folder = T / 'nginx'
         folder.mkdir(exist_ok=True)
         shutil.chown(folder, 65534)
         temporary = ''.join(f'{kind}_temp_path {folder};' for kind in ('client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'))
         (folder / 'conf').write_text(f'daemon off; master_process off; pid {folder}/pid; events {{}} http {{ {temporary} '
-                                     f'access_log off; server {{ listen {address}; root {top}/site; }} }}')
+                                     f'access_log off; server {{ listen {address}; root {top}/site; {settings} }} }}')
         return 'nginx', '-e', 'stderr', '-c', folder / 'conf'
-    return serve(command, 'index.html')
+    return serve(command, page)
+
+
+def try_files(top):
+    return nginx(top, 'route', 'try_files $uri $uri/ $uri.html /index.html =404;')
 
 
 def php(top):
     return serve(lambda address: ('php', '-d', 'opcache.file_update_protection=0', '-qS', address, '-t', top / 'site'), 'page.php')
 
 
-READERS = {'stat': stat, 'cat': cat, "Python's imports": imports, 'nginx, a file of 4 KB': nginx, 'PHP, a page of 300 classes': php}
+READERS = {'stat': stat, 'a missing name': missing, 'cat': cat, "Python's imports": imports, 'nginx, a file of 4 KB': nginx,
+           'nginx with try_files': try_files, 'PHP, a page of 300 classes': php}
 CHANGES = {'create': lambda path: path.with_suffix('.new').write_text('y'), 'rewrite': lambda path: path.write_text('y'),
            'rename': lambda path: path.rename(path.with_suffix('.new')), 'unlink': Path.unlink}
 
@@ -207,6 +217,22 @@ def compare_writers():
             print(f'  {job:<10} {plain * 1e3:8.3f} ms, with name_cache {cached * 1e3:8.3f} ms ({cached / plain - 1:+.0%})')
 
 
+def arrival_s(top, number):
+    """Returns the time from another host's create until a busy prober finds the file, in a directory that was quiet."""
+    times = []
+    script = r'$| = 1; while (<STDIN>) { chomp; print "probes\n"; 1 until -e; print "found\n" }'
+    with subprocess.Popen([*NOBODY, 'perl', '-e', script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, cwd='/') as prober:
+        for i in range(ARRIVALS):
+            print(top / f'arrival/{number}/{i}/flag', file=prober.stdin, flush=True)
+            prober.stdout.readline()
+            time.sleep(0.02)  # pace
+            begin = time.monotonic()
+            (mount(1) / top.name / f'arrival/{number}/{i}/flag').touch()
+            assert prober.stdout.readline() == 'found\n'
+            times.append(time.monotonic() - begin)
+    return statistics.median(times)
+
+
 def print_pairs(row, pids, measure, rounds):
     """Calls measure(SIDE, NUMBER) for both sides in turn. Prints the median ratio, and the range of the middle half."""
     costs = {side: [] for side in pids}
@@ -225,12 +251,15 @@ def print_pairs(row, pids, measure, rounds):
 def compare_builds():
     programs = {'other': os.environ['OTHER_QUORUMFS'], 'this': 'quorumfs'}
     rounds = int(os.environ.get('ROUNDS', 6))
-    readers = READERS | {'stat': lambda top: stat(top, 2000), 'cat': lambda top: cat(top, 500)}  # for short rounds
+    readers = READERS | {'stat': lambda top: stat(top, 2000), 'a missing name': lambda top: missing(top, 2000),
+                         'cat': lambda top: cat(top, 500)}  # for short rounds
     T.chmod(0o755)
     make_files(mount(0) / 'builds')
     print(f'  {"":<42} {"CPU time: the other, and this":>32} {"elapsed time":>32}')
     for option in 'name_cache', 'no_name_cache':
         make_changed_files(mount(0) / option, 2 * rounds)
+        for number, i in itertools.product(range(2 * rounds), range(ARRIVALS)):
+            (mount(0) / option / f'arrival/{number}/{i}').mkdir(parents=True)
         with contextlib.ExitStack() as stack:
             pids = {side: stack.enter_context(ours(side, option, program=program)) + OURS.pids[:3] for side, program in programs.items()}
             for side in programs:
@@ -243,3 +272,7 @@ def compare_builds():
                 print_pairs(f'{job}, {way}', pids, lambda side, _: reader(T / f'{side}{suffix}/builds'), rounds)
             for job in CHANGES:
                 print_pairs(f'{job}, {option}', pids, lambda side, number: change_cost(T / side / option, job, number), rounds)
+            times = {side: [] for side in programs}
+            for number, side in zip(range(2 * rounds), itertools.cycle(programs)):
+                times[side].append(arrival_s(T / side / option, number))
+            print(f'  a new file beside a prober, {option}:', *(f'{side} {statistics.median(each) * 1e3:.2f} ms' for side, each in times.items()))

@@ -123,6 +123,21 @@ is_alike() { [ "$(by_watch "$T/expected")" = "$(by_watch "$T/found")" ]; }
     events_are_equal
 }
 
+# bats test_tags=large
+@test "so it does beside a program that probes the missing names, and that program finds the new ones" {
+    begin
+    QUORUMFS_NAME_CACHE=eager mount_again "$(servers 2)"
+    watch_both "$B/w"
+    in_background perl -e 'chdir shift; while (1) { -e for @ARGV }' "$B/w" removed renamed new came
+    kill -STOP "${MOUNT_PIDS[b]}"
+    kill_replica 2
+    change
+    kill -CONT "${MOUNT_PIDS[b]}"
+    sync "$B"
+    stat "$B"/w/{new,came}
+    events_are_equal
+}
+
 @test "a mirror gives the same events" {
     begin
     mount_again -o "mirror=$T/mirror" "$(servers 2),/w"

@@ -14,7 +14,8 @@ load ../lib/ensemble
 setup() { ensemble_setup; }
 teardown() { ensemble_teardown; }
 
-play()
+# Fails if a promise is broken. $T/result then says which.
+keeps_promises()
 {
     needs_fuse
     write_configs 3
@@ -24,8 +25,12 @@ play()
     # Mounts send signals, so the test has a pid namespace of its own. The inner shell collects its orphans.
     # shellcheck disable=SC2016,SC2086 # to be expanded by that shell; words are wanted
     T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../lib unshare --pid --fork --mount-proc --kill-child sh -c '"$@"; exit' sh \
-        python3 -B "$BATS_TEST_DIRNAME/run.py" "$SEED" "$PROMISE_SECONDS" ${SUBJECTS:-} 3>&- 8>&- >"$T/result" ||
-        { cat "$T/result"; false; }
+        python3 -B "$BATS_TEST_DIRNAME/run.py" "$SEED" "$PROMISE_SECONDS" ${SUBJECTS:-} 3>&- 8>&- >"$T/result"
+}
+
+play()
+{
+    keeps_promises || { cat "$T/result"; false; }
     sed 's/^/# /' "$T/result" >&3
 }
 
@@ -51,6 +56,15 @@ play()
 # bats test_tags=large
 @test "they hold with the option name_cache" {
     QUORUMFS_NAME_CACHE=eager PROMISE_SECONDS=20 play
+}
+
+# bats test_tags=large
+@test "a mount that forgets to recall a missing name breaks them" {
+    mkdir "$T/bin"
+    ln -s "$QUORUMFS_BIN"/quorum{d,ctl} "$T/bin"
+    ln -s "$QUORUMFS_TESTS/promises/forgetful_mount" "$T/bin/quorumfs"
+    QUORUMFS_BIN=$T/bin QUORUMFS_NAME_CACHE=eager SUBJECTS=missing PROMISE_SECONDS=120 keeps_promises && false
+    grep 'AssertionError: .* is still missing' "$T/result"
 }
 
 # bats test_tags=large

@@ -37,6 +37,7 @@ SUBJECTS = [
     'whole_files',
     'versions',
     'names',
+    'missing',
     'paths',
     'watchers',
     'locks',

@@ -7,6 +7,7 @@
 
 #include <poll.h>
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -251,4 +252,49 @@ TEST_F(a_removal_by_this_host_closes_the_gate_until_its_thread_comes_back)
     assert_int_equal(name_cache_try_gate(mount, root, getpid()), GATE_AWAITS_NAMES);
     name_cache_note_reply(mount, root, child);
     assert_int_equal(name_cache_try_gate(mount, root, child), GATE_OPEN);
+}
+
+static bool lends_missing(const char *name)
+{
+    const struct name_offer offer = {.dir = root, .name = name, .tid = child, .may_lend = true};
+    names_learn(mount, root, name, strlen(name), NAMES_NO_NODE);
+    return name_cache_lend(mount, &offer) > 0.0;
+}
+
+TEST_F(one_invalidation_ends_the_loan_of_a_missing_name_although_its_thread_is_starved)
+{
+    assert_true(lends_missing("new"));
+    name_cache_recall_missing(mount, root->ino, "other", 5);
+    name_cache_recall_missing(mount, DIR_INO, "new", 3);
+    assert_int_equal(name_cache_gate(mount, root), GATE_OPEN);
+    name_cache_recall_missing(mount, root->ino, "new", 3);
+    assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_NAMES);
+    assert_true(name_cache_delays_injection(mount));
+    finish_invalidations();
+    assert_int_equal(name_cache_gate(mount, root), GATE_OPEN);
+    assert_int_equal(drops(), 0);
+}
+
+TEST_F(a_gap_recalls_a_missing_name_and_a_kernel_that_cannot_expire_gets_none)
+{
+    mount->can_expire = false;
+    assert_false(lends_missing("new"));
+    mount->can_expire = true;
+    assert_true(lends_missing("new"));
+    name_cache_note_gap(mount, root);
+    assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_NAMES);
+}
+
+TEST_F(missing_names_have_a_limit_that_leaves_room_for_the_others)
+{
+    size_t lent = 0;
+    for (unsigned i = 0; i < 70000; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "%u", i);
+        lent += lends_missing(name) ? 1 : 0;
+        name_cache_note_request(mount, child);
+    }
+    assert_int_equal(lent, 8192);
+    assert_true(lends_missing("0"));
+    assert_true(lends());
 }
