@@ -69,6 +69,18 @@ export CASES=stale_writes.py
     play longer_session
 }
 
+@test "after an outage, elect ends its previous session as soon as the mount has no writes of the program" {
+    play elect_after_outage
+}
+
+@test "the writes of a leader that an outage has stopped do not follow those of the next leader" {
+    play elect_with_late_writes
+}
+
+@test "with a frozen mount elect's previous session expires, and its host is a candidate meanwhile" {
+    play elect_with_frozen_mount
+}
+
 @test "quorumctl lock fails if a crash of the mount has lost its program's output, and not for another program's" {
     play lost_output
 }
