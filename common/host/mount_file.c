@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Parses a mount file in place: a value is never longer than its quoted form.
+ * See mount_file.h.
  */
 #include "common/host/mount_file.h"
 
@@ -13,91 +13,12 @@
 #include <unistd.h>
 
 #include "common/base/nearest.h"
+#include "common/host/env_file.h"
 #include "common/host/ini.h"
-
-#define BLANKS      " \t"
-#define LINE_BREAKS "\r\n"
-
-/* `to` never passes `from`. */
-struct cursor {
-    char *from;
-    char *to;
-    const char *comment; /* where the unquoted value would end if it has a comment, or NULL */
-    bool is_comment_after_quote;
-};
 
 #define MOUNTPOINT "MOUNTPOINT"
 #define SERVERS    "SERVERS"
 #define OPTIONS    "OPTIONS"
-
-static bool is_one_of(char character, const char *set)
-{
-    return character != '\0' && strchr(set, character) != NULL;
-}
-
-/* Takes a backslash and the character after it. A backslash at the end of a line continues the line. */
-static void take_escape(struct cursor *at)
-{
-    at->from++;
-    if (is_one_of(*at->from, LINE_BREAKS)) {
-        at->from += strncmp(at->from, "\r\n", 2) == 0 ? 2 : 1;
-    } else if (*at->from != '\0') {
-        *at->to++ = *at->from++;
-    }
-}
-
-static void take_quoted(struct cursor *at)
-{
-    const char quote = *at->from++;
-    while (*at->from != '\0' && *at->from != quote) {
-        if (quote == '"' && at->from[0] == '\\' && is_one_of(at->from[1], "\"\\`$" LINE_BREAKS)) {
-            take_escape(at);
-        } else {
-            *at->to++ = *at->from++;
-        }
-    }
-    at->from += *at->from == quote ? 1 : 0;
-}
-
-/* Takes the rest of the line, without the blanks at its end. `is_blank` describes the character before it. */
-static void take_unquoted(struct cursor *at, bool is_blank)
-{
-    char *end = at->to;
-    while (*at->from != '\0' && !is_one_of(*at->from, LINE_BREAKS)) {
-        if (is_blank && at->comment == NULL && is_one_of(*at->from, "#;")) {
-            at->comment = end;
-        }
-        is_blank = is_one_of(*at->from, BLANKS);
-        if (*at->from == '\\') {
-            take_escape(at);
-        } else {
-            *at->to++ = *at->from++;
-        }
-        end = is_blank ? end : at->to;
-    }
-    at->to = end;
-}
-
-static bool skip_blanks(struct cursor *at)
-{
-    const size_t len = strspn(at->from, BLANKS);
-    at->from += len;
-    return len != 0;
-}
-
-/* Unquotes the value that begins at `text`, with its comment. `from` is then the end of its last line. */
-static struct cursor take_value(char *text)
-{
-    struct cursor at = {.from = text, .to = text};
-    bool is_blank = skip_blanks(&at);
-    while (is_one_of(*at.from, "\"'")) {
-        take_quoted(&at);
-        is_blank = skip_blanks(&at);
-        at.is_comment_after_quote = is_blank && is_one_of(*at.from, "#;");
-    }
-    take_unquoted(&at, is_blank);
-    return at;
-}
 
 /* O_PATH asks no filesystem that is mounted there, so a mount that hangs cannot block this. */
 static bool may_exist(const char *path, size_t len)
@@ -146,39 +67,12 @@ static bool is_comment_part_of_name(const char *name, const char *value, size_t 
            begins_with(item, "fsname=");
 }
 
-struct assignment {
-    const char *name;
-    const char *value; /* ends at end.to */
-    struct cursor end;
-};
-
-/* Takes the next line that has a value. Returns false at the end of the text. */
-static bool next_assignment(char **rest, struct assignment *out)
+static char *copy_value(const char *name, const struct env_line *line)
 {
-    while (**rest != '\0') {
-        char *line = *rest + strspn(*rest, BLANKS LINE_BREAKS);
-        char *sign = line + strcspn(line, is_one_of(*line, "#;") ? LINE_BREAKS : "=" LINE_BREAKS);
-        *rest = sign;
-        if (*sign == '=') {
-            *out =
-                (struct assignment){.name = line, .value = sign + 1, .end = take_value(sign + 1)};
-            *rest = out->end.from;
-            while (sign > line && is_one_of(sign[-1], BLANKS)) {
-                sign--;
-            }
-            *sign = '\0';
-            return true;
-        }
-    }
-    return false;
-}
-
-static char *copy_value(const char *name, const struct assignment *line)
-{
-    char *value = strndup(line->value, (size_t)(line->end.to - line->value));
-    if (value != NULL && line->end.comment != NULL) {
-        const size_t len = (size_t)(line->end.comment - line->value);
-        if (!is_comment_part_of_name(name, value, len, line->end.is_comment_after_quote)) {
+    char *value = strndup(line->value, line->len);
+    if (value != NULL && line->comment != NULL) {
+        const size_t len = (size_t)(line->comment - line->value);
+        if (!is_comment_part_of_name(name, value, len, line->is_comment_after_quote)) {
             value[len] = '\0';
         }
     }
@@ -190,12 +84,12 @@ static char *find_value(const char *text, const char *name)
 {
     char *copy = strdup(text);
     const char *inherited = getenv(name);
-    struct assignment last = {.name = NULL};
-    struct assignment line;
+    struct env_line last = {.name = NULL};
+    struct env_line line;
     if (copy == NULL) {
         return NULL;
     }
-    for (char *rest = copy; next_assignment(&rest, &line);) {
+    for (char *rest = copy; env_file_next(&rest, ENV_DROP_BACKSLASHES, &line);) {
         if (strcasecmp(line.name, name) == 0) {
             last = line;
         }
@@ -209,8 +103,8 @@ static char *find_value(const char *text, const char *name)
 /* Other names are no error, because they are variables for the unit. Destroys the text. */
 static enum err find_mistyped_name(char *text, struct buffer *out)
 {
-    struct assignment line;
-    while (next_assignment(&text, &line)) {
+    struct env_line line;
+    while (env_file_next(&text, ENV_DROP_BACKSLASHES, &line)) {
         struct nearest nearest = {.word = line.name};
         nearest_offer(&nearest, MOUNTPOINT);
         nearest_offer(&nearest, SERVERS);
@@ -228,7 +122,7 @@ static enum err take_setting(const char *text, const char *name, char **out, str
     if (*out == NULL) {
         return ERR_MEMORY;
     }
-    if (strpbrk(*out, LINE_BREAKS) != NULL) {
+    if (strpbrk(*out, "\r\n") != NULL) {
         (void)buffer_printf(error, "%s has a line break: close its quotes", name);
         return ERR_CONFIG;
     }

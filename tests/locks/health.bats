@@ -259,3 +259,53 @@ HUNG='trap "" TERM; exec 9>probe.lock; flock -n 9 || touch piled; (setsid sleep 
     revive 2 3
     wait_for 30 test -s pid
 }
+
+@test "elect: it names no leader in an outage, and afterwards the next one need not wait for the previous session" {
+    start_pair exit "$LONG_SESSION"
+    kill_replica 2
+    kill_replica 3
+    touch a.sick
+    says 'joining the queue again'
+    fails 125 '*elect /e: *' ctl 1 --timeout 2 elect /e
+    pause 3 # duration: longer than the keeper tries to close its session
+    revive 2 3
+    wait_for 30 ran a b
+    wait_for 10 waiters 2
+}
+
+# backend HEALTH-LINE COMMAND [ADDRESS]: systemd makes COMMAND of the line.
+backend()
+{
+    printf '%s\n' 'HEALTH=false' "$1" '# HEALTH=false' >settings
+    under run --backend settings -r "/svc/a=${3:-192.0.2.1:80}" --health "$2" 2>>err
+}
+
+# runs_as TEXT HEALTH-LINE COMMAND: the probe writes this text to `said`.
+runs_as()
+{
+    backend "${@:2}"
+    wait_for 10 lists a
+    end_process $!
+    wait_for 10 lists ''
+    [ "$(<said)" = "$1" ]
+}
+
+@test "run --backend: a single backslash outside quotes reaches the shell, and the others mean what they mean to systemd" {
+    runs_as 'a\|b' "HEALTH=printf %s 'a\\|b' >said" "printf %s 'a|b' >said"
+    runs_as 'a\rb\n' " HEALTH = printf %s 'a\\\\rb\\n' \\"$'\n >said\r' "printf %s 'a\\rbn'  >said"
+    runs_as '$\|' "HEALTH=\"printf %s '\\\$\\|' >said\"" "printf %s '\$\\|' >said"
+    runs_as drop-in 'HEALTH=echo \file >said' 'echo drop-in >said'
+    not grep 'drop it' err
+}
+
+@test "run --backend: an address that the proxies drop is registered with a warning" {
+    local address
+    for address in web1:8000 192.0.2.1 0.0.0.0:80 '[::]:80' 192.0.2.1:080 ::1:80; do
+        : >err
+        backend HEALTH=true true "$address"
+        says 'registered, but the proxies drop it: ADDRESS must be an IP address'
+        end_process $!
+    done
+    backend HEALTH=true true '[2001:DB8::1]:80'
+    says 'healthy; registered$'
+}

@@ -151,6 +151,9 @@ static void say_result(struct listing *listing, size_t index, enum err err)
 
     if (err != ERR_OK && err != said->err) {
         say_error(listing, path_of(listing, index), err);
+    } else if (is_registered && !said->is_registered && listing->flaw != NULL) {
+        message_print(LOG_LEVEL_WARN, path_of(listing, index), "healthy; registered, but %s",
+                      listing->flaw);
     } else if (is_registered && !said->is_registered) {
         message_print(LOG_LEVEL_INFO, path_of(listing, index), "healthy; registered");
     }
@@ -196,6 +199,9 @@ static void describe(const struct listing *listing, struct buffer *out)
         return;
     }
     (void)buffer_printf(out, "healthy; registered as %s", ctl_quote(path_of(listing, 0)));
+    if (listing->flaw != NULL) {
+        (void)buffer_printf(out, ", but %s", listing->flaw);
+    }
 }
 
 /* If there is a program, the unit's status is left to it. */

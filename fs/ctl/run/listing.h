@@ -6,11 +6,12 @@
 
 #include "fs/ctl/run/register.h"
 
-/* The command sets the first three fields, and zeroes the rest. */
+/* The command sets the first four fields, and zeroes the rest. */
 struct listing {
     struct keeper *keeper;
     struct registration *nodes;
     size_t count;
+    const char *flaw; /* why a registration is of no use, or NULL */
 
     bool is_due;      /* a probe has ended since the last round began */
     bool had_leader;  /* when the last round began */
