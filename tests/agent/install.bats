@@ -225,6 +225,31 @@ rejects()
     diff -r new "$etc"
 }
 
+@test "a check that fails on a full disk refuses the version, which arrives when there is room" {
+    needs_namespaces
+    mkdir "$T/disk"
+    echo 'mount -t tmpfs -o size=1m tmpfs disk && TMPDIR=$PWD/disk exec quorumctl "$@"' >"$T/small"
+    PROGRAM='unshare --mount sh small' settle 'check = echo >>checks; head -c 100k /dev/zero >disk/x 2>&1; s=$?; rm disk/x; exit $s'
+    head -c 990k /dev/zero >"/proc/$WATCH/root$T/disk/filler"
+    q set /config/app/conf v2
+    reports '.state == "refused"'
+    : >checks
+    wait_for 20 awk 'END { exit NR < 3 }' checks
+    run -3 q rollout wait /config/app
+    rm "/proc/$WATCH/root$T/disk/filler"
+    reports '.state == "applied"'
+    in_place v2
+}
+
+@test "so it is if only the check's output tells of a full disk" {
+    settle 'check = test ! -e full || cp watch.conf /dev/full'
+    touch full
+    q set /config/app/conf v2
+    reports '.state == "refused"'
+    rm full
+    reports '.state == "applied"'
+}
+
 @test "rollout wait gives the result of a secret's rotation" {
     echo 'password = old' >"$T/values"
     q create /config/app/login.qtmpl '{{ password }}'

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/base/disk.h"
+#include "fs/ctl/agent/room.h"
 #include "fs/ctl/install/blocking.h"
 #include "fs/ctl/install/preview.h"
 
@@ -63,7 +64,11 @@ static enum agent_result run_command(struct run *run)
     shell->enter = run->checker->previews ? enter_preview : NULL;
     shell->is_obsolete = context->has_history ? is_obsolete : NULL;
     shell->hook_arg = run;
+    bool was_full = room_is_short(context);
     enum agent_result result = context_run(context, "the check", context->options->check);
+    run->checker->has_lacked_room =
+        result == AGENT_FAILED &&
+        (was_full || room_is_blamed_in(&context->output) || room_is_short(context));
     shell->enter = NULL;
     shell->is_obsolete = NULL;
     shell->hook_arg = NULL;

@@ -14,6 +14,7 @@ struct checker {
     bool previews; /* the agent may mount, so it uses preview.h */
     /* A second copy of the new version for checker_run_in_place, because a check may change its copy. */
     struct state spare;
+    bool has_lacked_room; /* the last run has failed, and a full disk may be the cause */
 };
 
 void checker_init(struct checker *checker, struct source *source, struct host_files *files);

@@ -197,11 +197,15 @@ struct agent_round {
     uint64_t ready_ms;  /* the end of the wait for a unit that has only just started, or 0 */
     enum agent_outcome outcome;
     enum agent_view view;
-    int check_status;  /* of the first run */
-    int reload_status; /* of a failed reload whose files stay */
-    enum probe unit;   /* before the installation */
-    enum series proof; /* only SERIES_PATIENT can refuse the version */
-    bool is_unchanged; /* the host had these files already */
+    /* The round only repeats a check that has failed on a full disk. The refusal stands until the check passes, so that a deploy
+     * does not wait for the host. */
+    bool repeats_check;
+    bool has_lacked_room; /* a run of the check has failed on a full disk */
+    int check_status;     /* of the first run */
+    int reload_status;    /* of a failed reload whose files stay */
+    enum probe unit;      /* before the installation */
+    enum series proof;    /* only SERIES_PATIENT can refuse the version */
+    bool is_unchanged;    /* the host had these files already */
 
     /* The host's own rollback. */
     uint64_t previous_content; /* its target */
@@ -237,6 +241,7 @@ struct agent_host {
     bool is_held;        /* that of the last fetched version */
     bool has_adopted;    /* this process has applied a version */
     bool owes_reload;    /* the service may have other files than the committed ones */
+    bool awaits_room;    /* the check of the refused version has failed on a full disk */
     bool owes_check;     /* the check has last run on a version that is not committed */
 };
 

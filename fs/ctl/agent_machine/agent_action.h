@@ -137,4 +137,5 @@ struct agent_event {
     uint64_t active_ms; /* when the unit has last become active; 0 if unknown */
     bool is_unchanged;  /* the files were in place already, and not by an edit on the host */
     bool is_healthy;    /* a young unit has passed the health check */
+    bool is_disk_full;  /* a check has failed, and a full disk may be the cause */
 };

@@ -25,7 +25,10 @@ struct agent_action step_report(struct agent *agent)
 void step_plan_back_off(struct agent *agent)
 {
     agent->notes |= AGENT_NOTE_WAITING;
-    agent->host.refused_id = 0;
+    if (!agent->round.repeats_check) {
+        agent->host.refused_id = 0;
+        agent->host.awaits_room = false;
+    }
     if (agent->round.outcome != AGENT_OUTCOME_RECOVERY) {
         agent->round.outcome = AGENT_OUTCOME_BACK_OFF;
     }

@@ -79,3 +79,11 @@ void schedule_back_off(struct schedule *schedule, uint64_t now_ms)
         schedule->repeat_ms = MIN(schedule->repeat_ms, schedule->retry_until_ms);
     }
 }
+
+void schedule_complete_and_back_off(struct schedule *schedule, uint64_t next_delay_ms,
+                                    uint64_t now_ms)
+{
+    schedule->retry_until_ms = 0;
+    schedule->delay_ms = next_delay_ms;
+    schedule_back_off(schedule, now_ms);
+}

@@ -37,7 +37,10 @@ void schedule_has_read(struct schedule *schedule, uint64_t zxid);
 /* Call this after a failed reload. Returns true if the reload gets another try, up to `retry_ms` after its first failure. */
 bool schedule_may_retry(struct schedule *schedule, uint64_t now_ms, uint64_t retry_ms);
 
-/* One of these three ends a round. It is complete, or is repeated soon, or after a pause that grows each time. */
+/* One of these ends a round. It is complete, or is repeated soon, or after a pause that grows each time. The last function
+ * repeats a complete round after such a pause. */
 void schedule_complete(struct schedule *schedule, uint64_t next_delay_ms);
 void schedule_repeat(struct schedule *schedule, uint64_t now_ms);
 void schedule_back_off(struct schedule *schedule, uint64_t now_ms);
+void schedule_complete_and_back_off(struct schedule *schedule, uint64_t next_delay_ms,
+                                    uint64_t now_ms);

@@ -60,6 +60,9 @@ static void answer(struct host *host, const char *result)
         event.status = 1;
     } else if (strcmp(result, "full") == 0) {
         event.result = AGENT_TRANSIENT;
+    } else if (strcmp(result, "cramped") == 0) {
+        event.result = AGENT_FAILED;
+        event.is_disk_full = true;
     } else if (strcmp(result, "killed") == 0) {
         event.result = AGENT_CANCELED;
     } else if (strcmp(result, "dead") == 0) {
@@ -141,6 +144,28 @@ TEST(a_failed_check_installs_nothing_and_its_rollback_needs_no_reload)
     change(&host, 1, "probe report release");
     assert_false(host.agent.report.is_refused);
     assert_int_equal(host.agent.report.running_zxid, 3);
+}
+
+TEST(a_check_that_fails_on_a_full_disk_is_refused_and_repeated_until_the_disk_is_not_the_cause)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, "probe prepare check:cramped current report release");
+    assert_true(host.agent.report.is_refused);
+    follow(&host,
+           "wait fetch:full release wait fetch probe prepare check:cramped current report release");
+    follow(&host, "wait fetch " APPLIED "release");
+    assert_false(host.agent.report.is_refused);
+    assert_true(schedule_due_ms(&host.agent.schedule) == NEVER_MS);
+
+    change(&host, 3, "probe prepare check:cramped current report release");
+    follow(&host, "wait fetch probe prepare check:fails current report release");
+    assert_true(schedule_due_ms(&host.agent.schedule) == NEVER_MS);
+
+    change(&host, 4, "probe prepare check:cramped current report release");
+    change(&host, 2, "probe report release");
+    assert_true(schedule_due_ms(&host.agent.schedule) == NEVER_MS);
 }
 
 TEST(the_probe_after_a_reload_gives_the_service_a_second_to_handle_its_signal)
