@@ -3,6 +3,8 @@
 #
 # quorumfs-backends(1). packaging/discovery.bats runs it beside the real services.
 #
+# shellcheck disable=SC2030,SC2031,SC2153 # setup sets COPY for each test
+#
 # bats file_tags=large
 
 load ../lib/mounts
@@ -74,4 +76,39 @@ listed() { sed -n 's/^server \(.*\);/\1/p' "$COPY/.upstream" | xargs; }
     for name in port directory link 'two?lines'; do
         grep -F "left out $name: " "$T/agent.log"
     done
+}
+
+@test "settings become lines of the upstream or backend, which the proxies accept" {
+    export QUORUMFS_DIR=$COPY
+    echo 10.0.0.1:1 >"$COPY/1"
+    quorumfs-backends nginx web ip_hash 'keepalive 16;'
+    prints $'upstream web {\nip_hash;\nkeepalive 16;\nserver 10.0.0.1:1;\n}' cat "$COPY/.upstream"
+    printf 'defaults\nmode http\nfrontend db\nmode tcp\nbind :5432\ndefault_backend db\n' >"$T/haproxy.cfg"
+    quorumfs-backends haproxy db 'mode tcp'
+    prints $'backend db\nmode tcp\nserver 10.0.0.1:1 10.0.0.1:1 check' cat "$COPY/.cfg"
+    haproxy -c -f "$T/haproxy.cfg" -f "$COPY/.cfg"
+    run -2 quorumfs-backends prometheus web setting
+}
+
+@test "a long entry of any kind takes less than two seconds of CPU time" {
+    local filler number=0
+    for filler in ' ' '\t' '\r' '\n' '\0' '\377' : 1; do
+        { printf '[1' && head -c 65000 /dev/zero | tr '\0' "$filler" && echo ']:1x'; } >"$COPY/$((++number))"
+    done
+    printf '%32000s%-32000s' '' 10.0.0.1:1 >"$COPY/good"
+    (ulimit -t 2 && render nginx)
+    prints 10.0.0.1:1 listed
+}
+
+@test "the renderer remembers the backends in the state of its agent, also across a reboot" {
+    local agent=(quorumctl watch --install "$T/installed" --check 'quorumfs-backends nginx web' "$A/web")
+    COPY=$T/installed PATH=$QUORUMFS_BIN:$PATH
+    mkdir "$A/web"
+    echo 10.0.0.1:1 >"$A/web/1"
+    QUORUMFS_WATCH_STATE=$T/state XDG_RUNTIME_DIR=$T/missing in_background "${agent[@]}"
+    wait_for 30 prints 10.0.0.1:1 listed
+    end_process $!
+    rm "$A/web/1" "$COPY/.upstream"
+    QUORUMFS_WATCH_STATE=$T/state XDG_RUNTIME_DIR=$T/missing in_background "${agent[@]}"
+    wait_for 30 prints 10.0.0.1:1 listed
 }
