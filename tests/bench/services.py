@@ -6,6 +6,7 @@ import itertools
 import os
 import random
 import resource
+import signal
 import statistics
 import subprocess
 import time
@@ -14,7 +15,9 @@ from world import LIBC, PATIENT, T, World, read, start_daemon, wait_until, write
 
 BACKLOGS = [int(count) for count in os.environ.get('BACKLOGS', '500 5000').split()]
 ROUNDS = int(os.environ.get('ROUNDS', 5))
+WORKERS = [int(count) for count in os.environ.get('WORKERS', '5 50').split()]
 MEASURED_JOBS = 500
+IDLE_S = 10
 
 
 def cpu_s(pids):
@@ -51,6 +54,40 @@ def measure_queue(world):
         print(f'  queue on {name:10} with a backlog of {backlog:5}: {statistics.median(values):.1f} ms of CPU time for each job')
 
 
+def idle_entries(world, queue, count, path):
+    """Returns the log entries per second while `count` workers are idle, and as many jobs run."""
+    def serve():
+        return subprocess.Popen(['work-queue.sh', 'serve', queue, 'sleep', '1000'], start_new_session=True,
+                                env={**os.environ, 'PATH': path})
+
+    os.mkdir(queue)
+    for number in range(count):
+        write(f'{queue}/job-{number}', b'data')
+    workers = []
+    for number in range(count):
+        workers.append(serve())
+        wait_until(lambda: sum('.try' in name for name in os.listdir(queue)) > number, 'the job runs')
+    workers += [serve() for _ in range(count)]
+    time.sleep(2)  # duration: the workers start
+    before = int(world.replicas[0].ctl('sync'))
+    time.sleep(IDLE_S)  # duration: the measurement
+    entries = int(world.replicas[0].ctl('sync')) - before
+    for worker in reversed(workers):
+        os.killpg(worker.pid, signal.SIGKILL)
+        worker.wait()
+    return entries / IDLE_S
+
+
+def measure_idle(world):
+    root = world.host('idle', 1, PATIENT).root
+    os.mkdir(f'{T}/no-getfattr')
+    os.symlink('/bin/false', f'{T}/no-getfattr/getfattr')
+    for count in WORKERS:
+        usual = idle_entries(world, f'{root}/usual{count}', count, os.environ['PATH'])
+        without = idle_entries(world, f'{root}/without{count}', count, f'{T}/no-getfattr:{os.environ["PATH"]}')
+        print(f'  {count:2} idle workers beside {count:2} running jobs: {usual:.1f} log entries a second; without getfattr {without:.1f}')
+
+
 def measure_list(world):
     def start(*words):
         return start_daemon(f'{T}/services.log', 'quorumctl', '--server', f'unix:{world.replicas[0].socket}', *words)
@@ -82,4 +119,5 @@ def measure_list(world):
 with World() as ensemble:
     ensemble.heal()
     measure_queue(ensemble)
+    measure_idle(ensemble)
     measure_list(ensemble)

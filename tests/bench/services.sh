@@ -1,10 +1,11 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Measures the CPU time of `work-queue.sh serve` for each job, beside the same script on a local disk; and the time from
+# Measures the CPU time of `work-queue.sh serve` for each job, beside the same script on a local disk; the log entries of idle
+# workers, beside the same script without getfattr, which tries the lock of each running job; and the time from
 # the failure of a registered service to the proxy's new list, beside the time that its two probes take.
 #
-# Defaults: BACKLOGS='500 5000', ROUNDS=5.
+# Defaults: BACKLOGS='500 5000', WORKERS='5 50', ROUNDS=5.
 set -eu
 
 cd "$(dirname "$0")/../.."

@@ -99,6 +99,20 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
     fails_with "use --key, or read the runs in the job's file" guest once --check 1h "$T/part/l"
 }
 
+@test "a user without the key adds jobs of up to 1 MiB to a queue, in order with root's, if the modes allow it" {
+    local put=("${GUEST[@]:0:9}" env PATH="$T:$PATH" "$T/work-queue.sh" put)
+    cp "$BATS_TEST_DIRNAME/../../packaging/examples/work-queue.sh" "$T"
+    head -c 1M /dev/urandom >"$T/data"
+    "${put[@]}" "$K/team" first
+    ctl_any create --sequential /team/job- second
+    "${put[@]}" "$K/team" - <"$T/data"
+    sync -d "$K"
+    cat "$K"/team/job-* | cmp - <(printf firstsecond && cat "$T/data")
+    [ "$(stat -c %u "$K"/team/job-* | xargs)" = '1000 0 1000' ]
+    fails_with '(ACCESS)' "${put[@]}" "$K/roots" data
+    lists "$K/roots"
+}
+
 @test "a mount without a key passes requests on when its socket is out of reach" {
     mount_tree a
     unshare --mount sh -ec 'for folder in "$SHARED"/[0-9]; do mount -t tmpfs tmpfs "$folder"; done; exec "$@"' - \

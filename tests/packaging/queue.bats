@@ -13,6 +13,14 @@ export CASES=queue_cases.py
     play any_data
 }
 
+@test "put refuses further arguments and too much data, and says when it creates the queue" {
+    play put_messages
+}
+
+@test "idle workers write no log entries for running jobs, and still take the job of a killed worker" {
+    play idle_workers
+}
+
 @test "the tries of a failing job spread over ten minutes and delay no other job; it can return from failed" {
     play failing_job
 }

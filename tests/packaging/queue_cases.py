@@ -51,6 +51,43 @@ def any_data(_):
     assert [read(f'{QUEUE}/{name}') for name in names()] == [*map(str.encode, texts), bytes(range(256)) * 4096]
 
 
+def put_messages(_):
+    def result(*arguments, **more):
+        done = subprocess.run([SCRIPT, 'put', *arguments], stderr=subprocess.PIPE, text=True, **more)
+        return done.returncode, done.stderr
+
+    status, said = result(QUEUE, 'a.mov', 'b.mov')
+    assert status == 2 and 'one job' in said, said
+    status, said = result(QUEUE, '-', input='x' * (2**20 + 1))
+    assert status == 1 and '1 MiB' in said and '64' not in said.replace(QUEUE, ''), said
+    assert names() == []
+    status, said = result(f'{QUEUE}/typo', 'data')
+    assert status == 0 and 'created the queue' in said, said
+    assert result(f'{QUEUE}/typo', 'data') == (0, '')
+
+
+def idle_workers(world):
+    def passes():
+        return len(read(f'{T}/passes'))
+
+    busy = []
+    for number in range(4):
+        put(f'long{number}')
+        busy.append(serve(world.near, 'sleep 1000'))
+        wait_until(lambda: len(runs()) > number, 'the job runs')
+    write(f'{T}/passes', b'')
+    wrap('date', f'echo >>{T}/passes; exec $real "$@"')
+    far = world.host('far', 1, 'session_timeout=600')
+    for _ in range(3):
+        serve(far)
+    wait_until(lambda: passes() >= 6, 'the idle workers have started')
+    before, first = int(world.replicas[0].ctl('sync')), passes()
+    wait_until(lambda: passes() >= first + 9, 'they have looked for jobs')
+    assert int(world.replicas[0].ctl('sync')) - before < 9
+    os.killpg(busy[2].pid, signal.SIGKILL)
+    wait_until(lambda: 'long2 2' in runs(), 'the job runs again')
+
+
 def failing_job(world):
     def set_clock(seconds):
         write(f'{T}/next', b'%d' % (2_000_000_000 + seconds))
