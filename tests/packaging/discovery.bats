@@ -30,10 +30,19 @@ set_up_backend()
     enter "$1" backend-start
 }
 
+# It starts before the first backend, and so finds no list.
+set_up_prometheus()
+{
+    enter 1 prometheus-agent
+    block prometheus-job | at 1 tee /etc/prometheus/prometheus.yml
+    at 1 systemctl start prometheus
+    wait_for 60 at 1 curl -fsS http://127.0.0.1:9090/-/ready
+}
+
 set_up_proxy()
 {
     local proxy port
-    for proxy in nginx haproxy prometheus; do
+    for proxy in nginx haproxy; do
         enter 1 "$proxy-agent"
     done
     wait_for 60 shows 1 nginx-list
@@ -41,9 +50,8 @@ set_up_proxy()
     block nginx-site | at 1 tee /etc/nginx/conf.d/app.conf
     block haproxy-options | at 1 tee /etc/default/haproxy
     block haproxy-frontend | at 1 tee -a /etc/haproxy/haproxy.cfg
-    block prometheus-job | at 1 tee /etc/prometheus/prometheus.yml
     at 1 mkdir -p /run/haproxy # These machines do not run systemd-tmpfiles.
-    at 1 systemctl start nginx haproxy prometheus
+    at 1 systemctl start nginx haproxy
     at 1 tee /srv/client.py <"$BATS_TEST_DIRNAME/steady_client.py"
     for port in 8001 8002; do
         at 1 systemd-run -p "StandardOutput=append:/srv/answers.$port" python3 /srv/client.py "$port"
@@ -64,6 +72,7 @@ setup_file()
         at 1 quorumctl key add "m$i" | at "$i" quorumctl join --key - 10.78.0.1 /mnt/q
     done
     shows 2 backends-directory
+    set_up_prometheus
     set_up_backend 2
     set_up_backend 3
     wait_for 60 shows 2 backends-list
@@ -140,6 +149,43 @@ both_proxies_wait_for()
     prints "$processes" at 1 systemctl show -p MainPID nginx haproxy
 }
 
+@test "a drained backend stays out of the lists through a restart, and the proxies take the guide's settings" {
+    enter 2 backend-drain
+    all_use m3
+    at 2 systemctl restart app
+    at 2 curl -fsS --retry 5 --retry-connrefused http://localhost:8000/
+    not at 2 systemctl is-active quorumfs-register@app
+    enter 2 backend-return
+    all_use 'm2 m3'
+    at 1 sed -i "s/^check = .*/$(block nginx-settings)/" /etc/quorumfs/watches/nginx-backends.conf
+    at 1 systemctl restart quorumfs-watch@nginx-backends
+    wait_for 60 at 1 grep -x 'keepalive 16;' /etc/nginx-backends/.upstream
+    at 1 nginx -t
+    at 1 quorumctl create --parents /services/db/1 10.78.0.2:8000
+    block haproxy-tcp-agent | at 1 tee /etc/quorumfs/watches/haproxy-db.conf
+    at 1 systemctl start quorumfs-watch@haproxy-db
+    wait_for 60 at 1 ls /etc/haproxy-db/.cfg
+    block haproxy-tcp-frontend | at 1 tee -a /etc/haproxy/haproxy.cfg
+    at 1 sed -i 's,"$, -f /etc/haproxy-db/.cfg",' /etc/default/haproxy
+    at 1 systemctl restart haproxy
+    wait_for 60 prints m2 at 1 curl -fsS http://127.0.0.1:5432/
+}
+
+@test "a boot lists a backend that has no unit, or one that starts late; HEALTH keeps its backslashes; a host name is reported" {
+    local name
+    at 3 tee /etc/systemd/system/late.service <<<$'[Unit]\nAfter=multi-user.target\n[Service]\nExecStart=sleep 1000\n[Install]\nWantedBy=multi-user.target'
+    at 3 quorumctl create --dir /services/other
+    for name in late bare; do
+        printf '%s\n' DIRECTORY=/services/other "ADDRESS=$name:80" "HEALTH=echo up | grep 'on\|up'" | at 3 tee "/etc/quorumfs/services/$name"
+    done
+    at 3 systemctl enable late quorumfs-register@{late,bare}
+    shut_down 3
+    boot 3
+    wait_for 120 prints $'bare:80\nlate:80' at 1 quorumctl ls /services/other
+    at 3 systemctl is-active late
+    wait_for 20 prints '*the proxies drop it*' at 3 systemctl show -p StatusText quorumfs-register@bare
+}
+
 # returns_with_mount MACHINE UNIT: the mount appears without a start of the unit, as it does after a boot in an outage.
 returns_with_mount()
 {
@@ -156,15 +202,19 @@ returns_with_mount()
         enter "$i" queue-install
         [ "$i" != 2 ] || enter 2 queue-directory
         block worker-unit | sed '/^User=/a Environment=RETRY_SECONDS=0' | at "$i" tee /etc/systemd/system/worker@.service
-        at "$i" install /dev/stdin /usr/local/bin/convert <<'SCRIPT'
+        block worker-command | at "$i" install /dev/stdin /usr/local/bin/convert
+        at "$i" mkdir /srv/videos
+        at "$i" install /dev/stdin /usr/local/bin/ffmpeg <<'SCRIPT'
 #!/bin/sh
-read -r video
-[ "$video" != broken.mov ] || [ -e /mnt/q/repaired ] || exit 1
-echo "$USER $video $TRY" >>/mnt/q/queue/converted
+[ "$4" != ./broken.mov ] || [ -e /mnt/q/repaired ] || exit 1
+echo "$USER ${4#./} $TRY" >>/mnt/q/queue/converted
 SCRIPT
     done
     enter 2 failed-check
     enter 2 queue-put
+    enter 2 age-check
+    at 2 sh -c 'sync -d /mnt/q; touch -d "4 hours ago" /mnt/q/queue/job-*'
+    run -1 enter 2 age-check
     for i in 2 3; do
         enter "$i" worker-start
     done
@@ -174,6 +224,9 @@ SCRIPT
     enter 2 failed-return
     wait_for 60 prints $'worker broken.mov 1\nworker holiday.mov 1' at 3 sort /mnt/q/queue/converted
     returns_with_mount 3 worker@1
+    enter 2 queue-users
+    at 2 runuser -u www-data -- work-queue.sh put /mnt/q/queue upload.mov
+    wait_for 60 at 3 grep upload.mov /mnt/q/queue/converted
 }
 
 # terms LOG: prints the hosts that have led, in order, by the logs on their own disks. Fails if two have led together.
@@ -200,6 +253,7 @@ start_candidates()
 @test "two leaders never run together through a kill, a hang, a cut and an outage" {
     start_candidates elect-unit scheduler '/^KillMode/a StandardError=journal\nStandardOutput=append:/srv/led'
     have_led led m2
+    wait_for 60 at 2 sh -ec "$(block elect-monitor | sed 's/web[12]/localhost/g')"
     enter 3 elect-start
     [[ $(enter 2 elect-show) =~ ^m2\ [0-9]+\ [0-9]+$ ]]
     wait_for 60 at 1 sh -c 'quorumctl locks /scheduler | grep m3'
