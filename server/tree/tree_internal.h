@@ -75,7 +75,15 @@ struct tree {
     struct zxid_base zxid_bases[ZXID_BASES_MAX]; /* copy of the 'M' 'z' row, ascending */
     size_t zxid_base_count;
     char import_target[PATH_BYTES_MAX + 1]; /* copy of the 'M' 'i' row; empty if there is none */
-    struct scrub_mark scrub_mark;           /* copy of the 'M' 'v' row */
+    bool has_move;
+    /* The last import that has kept sessions (ops/move.c). */
+    struct move {
+        uint64_t began;       /* its first entry */
+        uint64_t importer;    /* its session; 0 once the copy is whole */
+        uint64_t logged_zxid; /* as in wire.proto's Move */
+        uint64_t epoch_zxid;
+    } move;
+    struct scrub_mark scrub_mark; /* copy of the 'M' 'v' row */
 
     struct tree_scratch scratch;
     struct tree_output output;

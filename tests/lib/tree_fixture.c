@@ -314,10 +314,18 @@ static void check_quotas(struct tree_fixture *fixture)
     }
 }
 
+struct session_counts {
+    uint64_t all;
+    uint64_t opened; /* not imported */
+};
+
 static bool count_session(void *arg, const struct tree_session *session)
 {
-    assert_true(session->id != 0 && session->epoch != 0);
-    (*(uint64_t *)arg)++;
+    struct session_counts *counts = arg;
+
+    assert_true(session->id != 0 && (session->epoch != 0 || session->imported != 0));
+    counts->all++;
+    counts->opened += session->imported == 0 ? 1 : 0;
     return true;
 }
 
@@ -349,7 +357,7 @@ void fixture_recount(struct tree_fixture *fixture)
     struct count count = {.nodes = 0};
     struct tree_address root = {.ino = ROOT_INO};
     uint64_t rows[256] = {0};
-    uint64_t sessions = 0;
+    struct session_counts sessions = {0};
     struct node_attr attr;
     bool end = false;
 
@@ -381,16 +389,16 @@ void fixture_recount(struct tree_fixture *fixture)
     history_recount(fixture);
     assert_int_equal(rows['X'], count.with_xattrs);
     assert_int_equal(rows['A'], count.with_acl);
-    assert_true(check_uploads(fixture) <= sessions);
+    assert_true(check_uploads(fixture) <= sessions.all);
     assert_int_equal(rows['E'], count.ephemeral);
     check_ephemerals(fixture, &count, rows['e']);
     assert_int_equal(rows['G'], count.reapable);
     check_quotas(fixture);
     check_former_names(fixture);
     assert_true(rows['b'] <= rows['B']);
-    assert_int_equal(rows['S'], sessions);
-    assert_int_equal(rows['O'], sessions);
-    assert_true(rows['W'] <= sessions * SESSION_WINDOW);
+    assert_int_equal(rows['S'], sessions.all);
+    assert_int_equal(rows['O'], sessions.opened);
+    assert_true(rows['W'] <= sessions.all * SESSION_WINDOW);
     buffer_done(&count.inos);
     buffer_done(&count.linked);
     buffer_done(&count.sessions);

@@ -294,9 +294,12 @@ static void exchange(struct apply *apply, struct place *from, struct place *to,
     struct tree *tree = apply->tree;
     bool from_is_dir = from->node->attr.kind == NODE_DIR;
     bool to_is_dir = to->node->attr.kind == NODE_DIR;
+    const struct node_attr old = tree->feature_level >= FEATURE_MOVES
+                                     ? as_replaced(apply, &from->node->attr, &to->node->attr)
+                                     : to->node->attr;
 
-    change->is_edit = inherit_is_edit(tree, &from->node->attr, &to->node->attr) &&
-                      inherit_is_edit(tree, &to->node->attr, &from->node->attr);
+    change->is_edit = inherit_is_edit(tree, &from->node->attr, &old) &&
+                      inherit_is_edit(tree, &old, &from->node->attr);
     if (change->is_edit) {
         uint32_t from_version = from->node->attr.version;
         inherit_version(&from->node->attr, to->node->attr.version);

@@ -112,6 +112,7 @@ struct row_key {
 #define MEMBERS_KEY    ((struct row_key){.len = 2, .bytes = "Mm"})
 #define ZXID_BASES_KEY ((struct row_key){.len = 2, .bytes = "Mz"})
 #define IMPORT_KEY     ((struct row_key){.len = 2, .bytes = "Mi"})
+#define MOVE_KEY       ((struct row_key){.len = 2, .bytes = "Mw"})
 #define CONFIG_KEY     ((struct row_key){.len = 2, .bytes = "Mc"})
 #define ADDRESSES_KEY  ((struct row_key){.len = 2, .bytes = "Mn"})
 #define ORIGIN_KEY     ((struct row_key){.len = 2, .bytes = "Mo"})
