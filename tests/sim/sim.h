@@ -16,6 +16,7 @@
  *     sim_check.c                           invariants of the replicas
  *     sim_scene.c                           slow disks and links, with checks of progress
  *     sim_scene_sessions.c, sim_zk_client.c scenes with ZooKeeper sessions
+ *     sim_scene_move.c                      the scene of a move from ZooKeeper
  *     sim_scene_leaders.c                   scenes of a change of leader
  *     sim_scene_space.c                     scenes of small and full disks
  *     sim_scene_bits.c, sim_bits.c          scenes of bad bits; bad rows and scrubs
@@ -127,6 +128,11 @@ struct sim_scene {
     size_t zk_count;
     bool zk_must_stay;   /* no ZooKeeper client may be disconnected */
     uint64_t zk_applied; /* the newest entry that any replica had applied at the last look */
+    struct sim_move {
+        bool gives_up;
+        bool has_ports;        /* replicas that start announce a client port */
+        uint64_t reachable_us; /* no client can have resumed its session before this */
+    } move;
     struct sim_progress {
         uint64_t writes;
         uint64_t reads;
@@ -201,6 +207,8 @@ void sim_scene_cut_off(struct sim *sim, struct sim_node *node);
 
 #define SIM_SESSION_SCRIPTS 6u
 extern const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS]; /* sim_scene_sessions.c */
+extern const struct sim_script sim_move_script;                          /* sim_scene_move.c */
+void sim_move_send(struct sim_client *client, const struct sim_write *write);
 #define SIM_SPACE_SCRIPTS 8u
 extern const struct sim_script sim_space_scripts[SIM_SPACE_SCRIPTS]; /* sim_scene_space.c */
 #define SIM_LEADER_SCRIPTS 3u

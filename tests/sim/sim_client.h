@@ -60,6 +60,7 @@ enum sim_write_kind {
     SIM_WRITE_LARGE,   /* writes as much data as one entry takes */
     SIM_WRITE_BULK,    /* creates, rewrites or removes a node with much data */
     SIM_WRITE_RARE,    /* any of the remaining operations */
+    SIM_WRITE_MOVE,    /* a step of an import */
     SIM_WRITE_CLOSE,   /* closes the session */
 };
 

@@ -290,6 +290,9 @@ static void send_write(struct sim_client *client, const struct sim_write *write)
     case SIM_WRITE_RARE:
         sim_rare_send(client, write);
         break;
+    case SIM_WRITE_MOVE:
+        sim_move_send(client, write);
+        break;
     case SIM_WRITE_CLOSE:
         send_close(client, write);
         break;

@@ -41,15 +41,6 @@ struct outcome {
     bool queued; /* the lock request had to wait */
 };
 
-struct model_session {
-    uint64_t id;
-    uint64_t epoch;
-    uint8_t opened_by[16];
-    uint8_t nonce[16];
-    uint8_t password[PASSWORD_BYTES];
-    uint64_t closed_us; /* UINT64_MAX: still open */
-};
-
 struct moment {
     uint64_t zxid;
     uint64_t value;
@@ -65,9 +56,7 @@ struct sim_model {
     struct outcome *outcomes; /* indexed by log index */
     size_t count;             /* indexes 1..count are known */
     size_t capacity;
-    struct model_session *sessions; /* by ascending id */
-    size_t session_count;
-    size_t session_capacity;
+    struct sim_sessions sessions;
     struct omap *nodes;   /* path -> struct model_node, data */
     struct omap *answers; /* session, slot -> sequence, index */
     struct omap *parts;   /* session, upload, part -> appended bytes */
@@ -113,78 +102,34 @@ void sim_model_free(struct sim_model *model)
     omap_free(model->answers);
     omap_free(model->parts);
     sim_locks_free(model->locks);
-    free(model->sessions);
+    free(model->sessions.items);
     free(model->outcomes);
     free(model);
 }
 
 /* ---- sessions ---- */
 
-static struct model_session *session_find(const struct sim_model *model, uint64_t id)
-{
-    size_t low = 0;
-    size_t high = model->session_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (model->sessions[middle].id < id) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low < model->session_count && model->sessions[low].id == id ? &model->sessions[low]
-                                                                       : NULL;
-}
-
-static struct model_session *session_living(const struct sim_model *model, uint64_t id)
-{
-    struct model_session *session = session_find(model, id);
-    return session != NULL && session->closed_us == UINT64_MAX ? session : NULL;
-}
-
 uint64_t sim_model_closed_us(const struct sim *sim, uint64_t session)
 {
-    const struct model_session *found = session_find(sim->model, session);
+    const struct model_session *found = sim_sessions_find(&sim->model->sessions, session);
     return found != NULL ? found->closed_us : UINT64_MAX;
+}
+
+static void make_zookeeper_nodes(struct sim_model *model)
+{
+    if (model->zookeeper_nodes == 0) {
+        model->zookeeper_nodes = 3;
+        model->last_ino += 3;
+    }
 }
 
 static enum err session_open(struct sim_model *model, uint64_t index, const Wire__SessionOpenOp *op)
 {
-    for (size_t i = 0; i < model->session_count; i++) {
-        const struct model_session *session = &model->sessions[i];
-        if (session->closed_us == UINT64_MAX &&
-            memcmp(session->opened_by, op->nonce.data, sizeof session->opened_by) == 0) {
-            return ERR_OK;
-        }
+    enum err err = sim_sessions_open(&model->sessions, index, op);
+    if (err == ERR_OK && op->in_order) {
+        make_zookeeper_nodes(model);
     }
-    if (op->in_order && model->zookeeper_nodes == 0) {
-        model->zookeeper_nodes = 3;
-        model->last_ino += 3;
-    }
-    model->sessions = room_for(model->sessions, &model->session_capacity, model->session_count,
-                               sizeof *model->sessions);
-    struct model_session *session = &model->sessions[model->session_count++];
-    *session = (struct model_session){.id = index, .epoch = 1, .closed_us = UINT64_MAX};
-    memcpy(session->opened_by, op->nonce.data, sizeof session->opened_by);
-    memcpy(session->nonce, op->nonce.data, sizeof session->nonce);
-    memcpy(session->password, op->password.data, sizeof session->password);
-    return ERR_OK;
-}
-
-static enum err session_attach(struct sim_model *model, const Wire__SessionAttachOp *op)
-{
-    struct model_session *session = session_living(model, op->session);
-    if (session == NULL) {
-        return ERR_SESSION_EXPIRED;
-    }
-    if (memcmp(session->password, op->password.data, sizeof session->password) != 0) {
-        return ERR_BAD_PASSWORD;
-    }
-    if (memcmp(session->nonce, op->nonce.data, sizeof session->nonce) != 0) {
-        session->epoch++;
-        memcpy(session->nonce, op->nonce.data, sizeof session->nonce);
-    }
-    return ERR_OK;
+    return err;
 }
 
 /* Checks that the session did not expire before its client's lease ended (check 4 above). A client that closed or
@@ -233,7 +178,7 @@ static void nodes_drop(struct sim_model *model, uint64_t session)
 static enum err session_close(struct sim *sim, uint64_t index, const Wire__SessionCloseOp *op)
 {
     struct sim_model *model = sim->model;
-    struct model_session *session = session_living(model, op->session);
+    struct model_session *session = sim_sessions_living(&model->sessions, op->session);
     if (session == NULL) {
         return ERR_SESSION_EXPIRED;
     }
@@ -309,7 +254,7 @@ static enum err create(struct sim_model *model, uint64_t session, const Wire__Cr
     }
     struct model_node node = {
         .ino = ++model->last_ino,
-        .owner = op->ephemeral && goes_with == 0 ? session : 0,
+        .owner = op->ephemeral && goes_with == 0 ? session : op->owner,
         .within = goes_with,
     };
     node_put(model, path, strlen(path), &node,
@@ -540,7 +485,7 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
     case WIRE__OP__BODY_SESSION_OPEN:
         return session_open(model, index, op->session_open);
     case WIRE__OP__BODY_SESSION_ATTACH:
-        return session_attach(model, op->session_attach);
+        return sim_sessions_attach(&model->sessions, op->session_attach);
     case WIRE__OP__BODY_SESSION_CLOSE:
         return session_close(sim, index, op->session_close);
     case WIRE__OP__BODY_FEATURE_LEVEL:
@@ -557,6 +502,12 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
         return ERR_OK;
     case WIRE__OP__BODY_CANCEL:
         return cancel(model, index, command);
+    case WIRE__OP__BODY_ZXID:
+        if (op->zxid->move != NULL) {
+            make_zookeeper_nodes(model);
+        }
+        sim_sessions_import(&model->sessions, op->zxid);
+        return ERR_OK;
     case WIRE__OP__BODY_EXPIRE:
     case WIRE__OP__BODY_SCRUB:
     case WIRE__OP__BODY_CONFIG:
@@ -565,7 +516,6 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
     case WIRE__OP__BODY_RENAME:
     case WIRE__OP__BODY_REAP:
     case WIRE__OP__BODY_QUOTA:
-    case WIRE__OP__BODY_ZXID:
     case WIRE__OP__BODY_STAMP:
     case WIRE__OP__BODY_REPORT:
     case WIRE__OP__BODY_ROLLOUT:
@@ -582,7 +532,7 @@ static enum err apply_once(struct sim *sim, uint64_t index, const Wire__Command 
                            struct outcome *outcome)
 {
     struct sim_model *model = sim->model;
-    const struct model_session *session = session_living(model, command->session);
+    const struct model_session *session = sim_sessions_living(&model->sessions, command->session);
     if (session == NULL) {
         return ERR_SESSION_EXPIRED;
     }
@@ -654,6 +604,11 @@ void sim_model_cut(struct sim *sim, uint64_t count)
         apply(sim, whole->outcomes[index].entry);
     }
     sim_model_free(whole);
+}
+
+const struct sim_sessions *sim_model_sessions(const struct sim *sim)
+{
+    return &sim->model->sessions;
 }
 
 uint64_t sim_model_count(const struct sim *sim)
@@ -773,8 +728,8 @@ void sim_model_check_tree(struct sim_node *node)
     struct tree *tree = node->replica->tree;
     sim_nodes_check(node, model->nodes);
     sim_model_check_step(node);
-    for (size_t i = 0; i < model->session_count; i++) {
-        const struct model_session *session = &model->sessions[i];
+    for (size_t i = 0; i < model->sessions.count; i++) {
+        const struct model_session *session = &model->sessions.items[i];
         struct tree_session found;
         bool lives = tree_session_get(tree, session->id, &found);
         if (lives != (session->closed_us == UINT64_MAX) ||
@@ -787,9 +742,10 @@ void sim_model_check_tree(struct sim_node *node)
 uint64_t sim_model_session(const struct sim *sim, uint64_t after)
 {
     const struct sim_model *model = sim->model;
-    for (size_t i = 0; i < model->session_count; i++) {
-        if (model->sessions[i].id > after && model->sessions[i].closed_us == UINT64_MAX) {
-            return model->sessions[i].id;
+    for (size_t i = 0; i < model->sessions.count; i++) {
+        if (model->sessions.items[i].id > after &&
+            model->sessions.items[i].closed_us == UINT64_MAX) {
+            return model->sessions.items[i].id;
         }
     }
     return 0;

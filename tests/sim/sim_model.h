@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/limits.h"
 #include "common/base/omap.h"
 #include "common/wire/wire.h"
 #include "server/raft/raft.h"
@@ -60,6 +61,34 @@ const struct sim_locks *sim_model_locks(const struct sim *sim);
 void sim_model_check_step(struct sim_node *node);
 /* Returns the next live session after `after`, or 0 if there is none. */
 uint64_t sim_model_session(const struct sim *sim, uint64_t after);
+
+/* ---- its sessions (sim_model_session.c) ---- */
+
+struct model_session {
+    uint64_t id;
+    uint64_t epoch;
+    bool is_imported;
+    uint8_t opened_by[16];
+    uint8_t nonce[16];
+    uint8_t password[PASSWORD_BYTES];
+    uint64_t closed_us; /* UINT64_MAX: still open */
+};
+
+struct sim_sessions {
+    struct model_session *items; /* by ascending id */
+    size_t count;
+    bool is_closed;    /* by an import */
+    bool are_admitted; /* the imported ones */
+};
+
+const struct sim_sessions *sim_model_sessions(const struct sim *sim);
+struct model_session *sim_sessions_find(const struct sim_sessions *sessions, uint64_t id);
+struct model_session *sim_sessions_living(const struct sim_sessions *sessions, uint64_t id);
+enum err sim_sessions_open(struct sim_sessions *sessions, uint64_t index,
+                           const Wire__SessionOpenOp *op);
+enum err sim_sessions_attach(struct sim_sessions *sessions, const Wire__SessionAttachOp *op);
+/* Knows only one import, into an empty tree. */
+void sim_sessions_import(struct sim_sessions *sessions, const Wire__ZxidOp *op);
 
 /* ---- its nodes (sim_model_check.c) ---- */
 

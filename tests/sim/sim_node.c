@@ -184,6 +184,9 @@ static void node_replica_new(struct sim_node *node)
         .file_bytes_max = FILE_BYTES_LIMIT, /* large enough for writes that are uploaded in parts */
         .seed = sim_random(sim, 0),
     };
+    if (sim->scene.move.has_ports) {
+        memcpy(options.clients_at, SIM_ADDRESS, sizeof SIM_ADDRESS);
+    }
     options.join = node->id > sim->founders;
     for (uint64_t id = 1; id <= sim->node_count; id++) {
         if (id <= sim->founders || id == node->id) {

@@ -252,9 +252,7 @@ enum err sim_rare_apply(struct omap *nodes, bool has_history, const Wire__Op *op
     if (op->body_case == WIRE__OP__BODY_REFUSED) {
         return err_from_number(op->refused->err);
     }
-    bool succeeds =
-        op->body_case == WIRE__OP__BODY_ZXID ||
-        (op->body_case == WIRE__OP__BODY_QUOTA && node_get(nodes, op->quota->at, &node));
+    bool succeeds = op->body_case == WIRE__OP__BODY_QUOTA && node_get(nodes, op->quota->at, &node);
     return succeeds ? ERR_OK : ERR_NO_NODE;
 }
 

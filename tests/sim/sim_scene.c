@@ -410,12 +410,15 @@ static const struct sim_script scripts[] = {
 };
 
 #define OWN_SCRIPTS (sizeof scripts / sizeof scripts[0])
-#define SCRIPTS     (OWN_SCRIPTS + SIM_LEADER_SCRIPTS + SIM_SPACE_SCRIPTS + SIM_SESSION_SCRIPTS)
+#define SCRIPTS     (OWN_SCRIPTS + SIM_LEADER_SCRIPTS + SIM_SPACE_SCRIPTS + SIM_SESSION_SCRIPTS + 1)
 
 static const struct sim_script *script_at(size_t at)
 {
     if (at < OWN_SCRIPTS) {
         return &scripts[at];
+    }
+    if (at == SCRIPTS - 1) {
+        return &sim_move_script;
     }
     at -= OWN_SCRIPTS;
     if (at < SIM_LEADER_SCRIPTS) {

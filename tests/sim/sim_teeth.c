@@ -151,6 +151,9 @@ static const struct tooth teeth[PLANT_COUNT] = {
     [PLANT_DAMAGED_DROPPED] = {"damaged-dropped", "a damaged store is dropped for lack of room"},
     [PLANT_OLD_ENTRY_STOPS] = {"old-entry-stops", "a damaged old entry stops a start"},
     [PLANT_BAD_ENTRY_IGNORED] = {"bad-entry-ignored", "a leader keeps reading a damaged entry"},
+    [PLANT_PARKED_AGES] = {"parked-ages", "an imported session ages before its client can come"},
+    [PLANT_PENDING_ATTACHES] = {"pending-attaches", "a client resumes its session in half a copy"},
+    [PLANT_IMPORTED_UNTIMED] = {"imported-untimed", "a replica does not time imported sessions"},
 };
 
 /* ---- one seed ---- */
