@@ -1,14 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# edits.py ADDRESS MOUNT SOCKET QUORUMCTL [TEST...]: what a ZooKeeper client sees when a mount or `put` replaces its node.
+# edits.py ADDRESS MOUNT SOCKET QUORUMCTL [TEST...]: what a ZooKeeper client sees when a mount, `put` or `restore` replaces its node.
+import contextlib
 import ctypes
 import os
 import queue
+import random
 import subprocess
 import sys
 import tempfile
 import unittest
 
+from jute import Session
 from kazoo.exceptions import BadVersionError, NoAuthError, NotEmptyError
 from kazoo.security import make_digest_acl
 from support import WAIT_S, kazoo
@@ -134,6 +137,88 @@ class Edits(unittest.TestCase):
         self.zk.create(self.conf + '/child', makepath=True)
         self.zk.delete(self.conf + '/child')
         self.shell('printf 1 >$LOCAL/conf; q put $LOCAL/conf $TOP/conf 2>&1 | grep -q "is a directory"')
+
+    def remember(self):
+        """Gives the directory a history, and returns the command that restores its present state."""
+        self.shell('q history --keep 1d $TOP')
+        self.zk.set(self.top + '/mark', b'1')
+        return f'q restore --at {self.zk.exists(self.top + "/mark").mzxid} $TOP'
+
+    def expect_restores(self):
+        restore = self.remember()
+        for edit in ('printf 2 >new; chmod 666 new; mv new conf', 'printf 2 >conf; chmod 666 conf', 'sed -i.bak s/1/2/ conf',
+                     'mv conf conf~; printf 2 >conf; chmod 666 conf~; printf 3 >conf~', 'mv other conf', 'ln -f other conf',
+                     'mv conf x; mv other conf; mv x other', 'ln -sf other conf', 'mv conf other; printf 2 >conf'):
+            self.shell(edit)
+            self.expect_edit(restore, b'1')
+            self.shell('test "$(echo *) $(cat other) $(stat -c %a conf)" = "conf mark other 0 644"')
+
+    def test_restore_edits_a_node_of_a_client(self):
+        self.zk.create(self.top + '/other', b'0')
+        self.zk.create(self.conf, b'1')
+        self.expect_restores()
+
+    def test_restore_edits_a_file_of_a_mount(self):
+        self.shell('umask 22; printf 0 >other; printf 1 >conf')
+        self.expect_restores()
+
+    def test_restore_edits_a_file_whose_directory_was_replaced(self):
+        self.conf = self.top + '/dir/conf'
+        self.zk.create(self.conf, b'1', makepath=True)
+        restore = self.remember()
+        self.shell('mv dir dir.old; mkdir dir; printf 2 >dir/conf')
+        self.expect_edit(restore, b'1')
+        self.shell('test "$(echo *)" = "dir mark"')
+
+    def test_restore_edits_a_node_that_was_emptied_and_opened(self):
+        self.zk.create(self.conf, b'1')
+        restore = self.remember()
+        self.zk.set(self.conf, b'')
+        self.shell('chmod 777 conf')
+        self.expect_edit(restore, b'1')
+
+    def test_restored_data_is_not_readable_under_the_old_permissions(self):
+        self.shell('umask 77; printf secret >conf')
+        restore = self.remember()
+        self.shell('rm conf')
+        self.zk.create(self.conf, b'public')
+        with open(MOUNT + self.conf, 'rb') as opened:
+            self.assertEqual(self.events_of(restore), ['CHANGED'])
+            self.assertRaises(NoAuthError, self.zk.get, self.conf)
+            self.shell('test "$(cat conf)" = secret')
+            with contextlib.suppress(OSError):
+                self.assertEqual(opened.read(), b'public')
+
+    def test_restore_of_a_snapshot_edits_the_files_of_a_directory(self):
+        self.conf = self.top + '/dir/conf'
+        self.zk.create(self.conf, b'1', makepath=True)
+        self.shell('q snapshot save $LOCAL/saved; printf 2 >dir/conf')
+        self.expect_edit('q restore --replace $LOCAL/saved $TOP/dir', b'1')
+        self.shell('printf 2 >dir/conf')
+        self.expect_edit('q restore --replace $LOCAL/saved $TOP/dir/conf', b'1')
+
+    def test_restore_after_random_renames_deletes_no_name_that_stays(self):
+        draw = random.Random(os.environ.get('SEED', '1'))
+        names = [f'{folder}/{name}' for folder in 'ab' for name in 'xyz']
+        self.shell('mkdir a b; ' + '; '.join(f'printf {name} >{name}' for name in names[1:-1]))
+        restore = self.remember()
+        commands = ['mv {} {}', 'mv {} {}', 'ln -f {} {}', 'cp {} {}', 'rm {}', 'echo new >{}', 'chmod 666 {}', 'mv a c; mv b a; mv c b']
+        for _ in range(int(os.environ.get('ROUNDS', '15'))):
+            edit = '; '.join(draw.choice(commands).format(*draw.sample(names, 2)) + ' || true' for _ in range(5))
+            self.shell(f'exec 2>/dev/null; {edit}')
+            watcher = Session(ADDRESS)
+            watcher.ask('addWatch', self.top, 1)
+            before = {name: self.zk.get(f'{self.top}/{name}') for name in names[1:-1] if self.zk.exists(f'{self.top}/{name}')}
+            self.shell(restore + '; sync -d "$M"; test "$(echo */*)" = "a/y a/z b/x b/y"')
+            events = watcher.call('close')['events']
+            for name in names[1:-1]:
+                data, stat = self.zk.get(f'{self.top}/{name}')
+                self.assertEqual(data, name.encode(), edit)
+                if name in before:
+                    self.assertNotIn(f'NodeDeleted {self.top}/{name}', events, edit)
+                if name in before and before[name][0] != data:
+                    self.assertIn(f'NodeDataChanged {self.top}/{name}', events, edit)
+                    self.assertTrue(stat.version > before[name][1].version and stat.mzxid > before[name][1].mzxid, edit)
 
     def test_a_history_setting_gives_no_auth(self):
         self.zk.create(self.conf + '/child', makepath=True)
