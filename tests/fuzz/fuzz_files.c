@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Fuzzes the data files of a ZooKeeper server. The first byte chooses between a snapshot and a log, which is applied
- * to a small tree. In an accepted tree, every node has a parent.
+ * to a small tree. In an accepted tree, every node has a parent, and the sessions can be sent as they are listed.
  */
 #include <string.h>
 
@@ -18,6 +18,7 @@ static void begin(struct image *image)
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
         CHECK(image_make(image, paths[i], strlen(paths[i]), &node) == ERR_OK);
         if (i == 3) {
+            CHECK(image_add_session(image, 7, 4000) == ERR_OK);
             image_own(image, node, 7);
         }
     }
@@ -33,12 +34,29 @@ static size_t count(struct image *image)
     while (node != NULL) {
         CHECK(image_find(image, node->path, node->path_len) == node);
         CHECK((node->parent == NULL) == (node->path_len == 0));
+        CHECK(!node->is_owned || !image_has_session(image, (uint64_t)node->stat.owner) ||
+              image_owner(image, node) == (uint64_t)node->stat.owner);
         count++;
         struct image_node *next = LIST_FIRST(&node->children);
         for (; next == NULL && node != root; node = node->parent) {
             next = LIST_NEXT(node, sibling);
         }
         node = next;
+    }
+    return count;
+}
+
+static size_t count_sessions(struct image *image)
+{
+    uint64_t last = 0;
+    size_t count = 0;
+
+    for (const struct image_session *session = image_next_session(image, 0); session != NULL;
+         session = image_next_session(image, last)) {
+        CHECK(session->id > last && session->id != UINT64_MAX &&
+              image_has_session(image, session->id));
+        last = session->id;
+        count++;
     }
     return count;
 }
@@ -59,6 +77,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     CHECK(err == ERR_OK || err == ERR_MALFORMED);
     CHECK(count(&image) == image.count);
+    CHECK(count_sessions(&image) == image.session_count);
     image_done(&image);
     return 0;
 }

@@ -151,7 +151,9 @@ static enum err ask_servers(struct migration *migration)
     }
     while (err == ERR_CLOSED && clock_monotonic_ms() < end_ms && !migration->ctl->interrupted) {
         wait_a_little(migration->ctl);
-        err = migrate_place_ask(&migration->place, timeout_ms);
+        if (!migration->ctl->interrupted) {
+            err = migrate_place_ask(&migration->place, timeout_ms);
+        }
     }
     if (migration->place.had_zookeeper && migration->place.had_quorumfs) {
         migrate_taken_over(migration);
@@ -195,7 +197,7 @@ static bool ask_zxid(struct migration *migration)
         return !migrate_is_stopped(migration);
     }
     enum err err = ask_servers(migration);
-    if (err != ERR_OK) {
+    if (err != ERR_OK && !migration->ctl->interrupted) {
         migrate_fail(migration, NULL, "ZooKeeper", err,
                      err == ERR_CLOSED ? "no server answers"
                                        : "the server does not answer srvr: add srvr to "
