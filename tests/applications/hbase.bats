@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # A master and a region server of HBase on a local directory, and a job that puts rows into a replicated table. All of
-# them are stopped for the move, because a region server aborts when its session ends.
+# them run through the move and back. A region server would abort if its session ended.
 
 load ../lib/stores
 
@@ -21,29 +21,15 @@ write_site()
     echo '</configuration>'
 }
 
-has_started() { [ "$(grep -c 'Master has completed initialization' master.log)" -gt "$1" ]; }
-
 start_hbase()
 {
-    local starts
-    starts=$(grep -sc 'Master has completed initialization' master.log) || starts=0
     start_java master org.apache.hadoop.hbase.master.HMaster start
     start_java region org.apache.hadoop.hbase.regionserver.HRegionServer start
-    wait_for "$PATIENCE" has_started "$starts"
+    wait_for "$PATIENCE" grep -q 'Master has completed initialization' master.log
     start_java job HBaseRecords "$(progress)"
 }
 
-# The job shuts the servers down.
-stop_hbase()
-{
-    local name
-    touch stop
-    for name in job region master; do
-        wait_for "$PATIENCE" has_ended "${PROGRAMS[$name]}"
-    done
-}
-
-@test "HBase and its replication lose no row in the move, a leader's death and behind a slow follower" {
+@test "HBase and its replication lose no row and no session in the move, in troubles and on the way back" {
     start_with_zookeeper hbase HBaseRecords
     for package in java.nio sun.nio.ch java.lang java.lang.reflect java.io java.util jdk.internal.misc jdk.internal.ref; do
         JVM+=("--add-opens=java.base/$package=ALL-UNNAMED")
@@ -54,11 +40,7 @@ stop_hbase()
     nothing_is_lost
     job_works # These rows wait in the peer's queue during the move.
 
-    stop_hbase
-    import_files
-    open_client_ports
-    start_hbase
-    nothing_is_lost
-
+    move_to_replicas
     meets_troubles
+    move_back
 }

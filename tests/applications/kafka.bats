@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Three brokers of Kafka, and a producer. All of them run through the move.
+# Three brokers of Kafka, and a producer. All of them run through the move and back.
 
 load ../lib/stores
 
@@ -14,18 +14,7 @@ start_broker()
     start_java "broker$1" kafka.Kafka "broker$1.conf"
 }
 
-# Prints the sessions of the brokers.
-sessions()
-{
-    local i
-    for i in 1 2 3; do
-        field owner ctl_any --json stat "/kafka/brokers/ids/$i" || return
-    done
-}
-
-has_three_brokers() { [ "$(ctl_any ls /kafka/brokers/ids | wc -l)" = 3 ]; }
-
-@test "Kafka's running brokers lose no record in the move, a leader's death and behind a slow follower" {
+@test "Kafka's running brokers lose no record and no session in the move, in troubles and on the way back" {
     start_with_zookeeper kafka KafkaRecords
     for i in 1 2 3; do
         start_broker "$i"
@@ -33,14 +22,9 @@ has_three_brokers() { [ "$(ctl_any ls /kafka/brokers/ids | wc -l)" = 3 ]; }
     start_java job KafkaRecords
     nothing_is_lost
 
-    import_files
-    ctl_any create /kafka/controller '{"version":1,"brokerid":9999,"timestamp":"0"}'
-    open_client_ports
-    wait_for "$PATIENCE" has_three_brokers
-    ctl_any rm /kafka/controller
-    nothing_is_lost
-
-    before=$(sessions)
+    move_to_replicas
+    before=$(ephemerals)
     meets_troubles
-    [ "$(sessions)" = "$before" ]
+    [ "$(ephemerals)" = "$before" ]
+    move_back
 }

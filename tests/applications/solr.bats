@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Two nodes of Solr that demand a login, and a job that adds documents. All of them run through the move.
+# Two nodes of Solr that demand a login, and a job that adds documents. All of them run through the move and back.
 
 load ../lib/stores
 
@@ -36,7 +36,7 @@ demands_login()
         grep -i "^WWW-Authenticate: .*realm=\"$2\""
 }
 
-@test "Solr's running nodes lose no document in the move and in troubles, and demand a login after sed -i" {
+@test "Solr's running nodes lose no document and no session in the move, in troubles and on the way back, and demand a login after sed -i" {
     start_with_zookeeper solr SolrNode
     JVM+=("-Dsolr.install.dir=$T")
     upload_configuration
@@ -45,18 +45,7 @@ demands_login()
     start_program job "${JOB[@]}"
     nothing_is_lost
 
-    import_files
-    open_client_ports
-    job_works
-    for i in 1 2; do
-        stop_program "solr$i"
-        start_node "$i"
-        wait_for "$PATIENCE" demands_login "$i" before-the-edit
-        at_host 4 "${JOB[@]}" health
-        job_works
-    done
-    nothing_is_lost
-
+    move_to_replicas
     meets_troubles
     mount_tree a 1
     sed -i s/before-the-edit/after-the-edit/ "$T/a/security.json"
@@ -64,4 +53,5 @@ demands_login()
         wait_for 60 demands_login "$i" after-the-edit
     done
     nothing_is_lost
+    move_back
 }

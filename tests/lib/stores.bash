@@ -2,13 +2,14 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The story of Kafka, Solr and HBase in tests/applications.sh: `load ../lib/stores`. The replicas take over ZooKeeper's
-# hosts and addresses, by the commands of docs/using/migration.md, "Moving with running applications".
+# hosts and addresses, by the commands of docs/using/migration.md, "Moving with running applications", and give them back.
 #
 # Each application has a program named `job`. It writes numbered records, and prints `acknowledged N` for each. When the
 # file `verify` appears, it reads all of them back and prints `verified N`, or exits.
 
 load ../lib/cluster
 load ../lib/applications
+load ../lib/move_guide
 
 SLOW_SYNC_MS=400
 RECORDS_MIN=20 # between two verifications
@@ -57,30 +58,49 @@ nothing_is_lost()
     [ "$(verifications)" -gt "$before" ] || { tail -n 30 job.log && false; }
 }
 
-# Stops ZooKeeper, and imports the files of its last leader.
-import_files()
+systemctl_everywhere()
 {
-    local i
-    wait_for 60 read_roles
-    wait_for 60 takes_changes "$LEADER"
-    ctl "$LEADER" import --dry-run --files "$T/$LEADER/zookeeper" / >import.log
-    kill "${PID_OF[zookeeper1]}" "${PID_OF[zookeeper2]}" "${PID_OF[zookeeper3]}"
+    local i kind=zookeeper
+    [ "$1" != 'restart quorumd' ] || kind=quorumfs
+    if [ "$1" != 'enable --now zookeeper' ]; then
+        kill "${PID_OF[${kind}1]}" "${PID_OF[${kind}2]}" "${PID_OF[${kind}3]}"
+    fi
     for i in 1 2 3; do
-        wait_for 60 has_ended "${PID_OF[zookeeper$i]}"
+        wait_for 60 has_ended "${PID_OF[$kind$i]}"
+        [ "$1" = 'disable --now zookeeper' ] || KIND=$kind server_start "$i"
     done
-    KIND=quorumfs
-    ctl "$LEADER" import --files "$T/$LEADER/zookeeper" / >>import.log
 }
 
-open_client_ports()
+# Prints each ephemeral node with its session and its czxid. An expired session or an election changes that list.
+ephemerals()
 {
-    local i
+    at_host 4 "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/ephemerals.py" "$(connect_string)"
+}
+
+# moves_by BLOCK KIND: the application runs through a block of the guide, after which servers of that kind answer.
+moves_by()
+{
+    local i before
+    wait_for 60 read_roles
     for i in 1 2 3; do
-        configure "$i" listen 0.0.0.0:2181
-        server_stop "$i" TERM
-        server_start "$i"
+        echo "Mode: $(server_mode "$i")" >"$i/srvr"
     done
+    before=$(ephemerals)
+    [ -n "$before" ]
+    run_guide_block "$1" 3
+    KIND=$2
     wait_for 180 read_roles
+    nothing_is_lost
+    ephemerals | diff <(echo "$before") -
+    not grep -iE 'session.* expired' ./*.log
+}
+
+move_to_replicas() { moves_by move quorumfs; }
+
+move_back()
+{
+    rm -r [123]/zookeeper/version-2
+    moves_by move-back zookeeper
 }
 
 # A leader with clients dies. It then leads again, without clients, so that each client meets a slow follower.
