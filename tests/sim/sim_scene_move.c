@@ -9,11 +9,14 @@
  *   2. No client gets its session before the import has finished whole.
  *   3. After that, each living client gets its session and keeps it.
  *   4. The sessions of dead clients end, with their nodes (sim_check.c).
+ *   5. Each replica times the sessions of its tree. A restart would hide a missing one from check 4.
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "server/base/state.h"
+#include "server/clients/session.h"
 #include "tests/lib/messages.h"
 #include "tests/sim/sim.h"
 
@@ -165,6 +168,16 @@ static void check_session(struct sim *sim, size_t number)
     }
 }
 
+static void check_timed(const struct sim_node *node, uint64_t id)
+{
+    struct tree_session session;
+
+    if (node->up && tree_session_get(node->replica->tree, id, &session) &&
+        sessions_find(node->replica->sessions, id) == NULL) {
+        sim_failed(node->sim, "a replica does not time an imported session", node->id, id);
+    }
+}
+
 static void check_move(struct sim *sim)
 {
     if (take_step(sim)) {
@@ -174,6 +187,9 @@ static void check_move(struct sim *sim)
     }
     for (size_t i = 0; i < SESSIONS; i++) {
         check_session(sim, i);
+        for (size_t n = 0; n < sim->node_count; n++) {
+            check_timed(&sim->node[n], id_of(i));
+        }
     }
 }
 
