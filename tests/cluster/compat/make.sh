@@ -58,19 +58,12 @@ make_nodes()
     ctl 1 history --keep 3650d /past
 }
 
-# Leaves the empty ensemble closed to ZooKeeper clients, by an import from a second ensemble that fails at a node.
-fail_import()
+# Leaves the sessions of a move that has finished, of which one has a myid above 127, with their nodes and zxids.
+move_sessions()
 {
-    local ports
-    read -ra ports <<<"$(free_ports 2)"
-    mkdir "$T/2"
-    sed -e "s|$T/1/|$T/2/|" -e "s|^listen = .*|listen = 127.0.0.1:${ports[0]}|" -e "s|^1 = .*|1 = 127.0.0.1:${ports[1]}|" \
-        "$T/1/conf" >"$T/2/conf"
-    start_replica 2
-    wait_for 20 ctl 2 create --parents --plain /imported/secret x
-    ctl 2 acl --set digest:a:b:cdrwa /imported/secret
-    ctl 1 import "zk://127.0.0.1:${ports[0]}/imported" || [ $? = 1 ]
-    stop_replica 2
+    python3 tests/lib/zk_files.py "$T/zookeeper" 0x300000020 0x100000012340000=600000 0xff00000012340000=600000 \
+        /moved /moved/one=0x100000012340000 /moved/high=0xff00000012340000
+    ctl 1 import --files "$T/zookeeper" /
 }
 
 # deploy TEXT: deploys a directory to the watch of web1.
@@ -171,7 +164,7 @@ if [ -e "$name.tar.xz" ]; then
     echo "make.sh: $name.tar.xz exists; remove it first, but only if its level has not been released" >&2
     exit 1
 fi
-fail_import >/dev/null
+move_sessions >/dev/null
 mount_tree a 1
 make_files
 make_nodes >/dev/null
