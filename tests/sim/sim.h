@@ -74,7 +74,6 @@ struct sim_rates {
     uint32_t away_ppm;      /* per tick: a client stays away until its session is about to expire */
     uint64_t slow_every_us; /* a disk becomes slow, or fast again */
     uint64_t link_bytes_ms; /* speed of each direction of a link; 0: unlimited */
-    bool has_one_lane;      /* on such a link, all messages wait behind the entries */
     uint32_t session_ms;    /* the clients' session timeout */
     uint64_t copy_at_us;    /* all data directories are copied, to be put back later; 0: never */
     uint64_t damage_at_us;  /* when one disk is damaged or reverts to an old copy; 0: never */

@@ -262,8 +262,7 @@ static void post(struct sim *sim, struct packet *packet)
         return;
     }
     uint64_t at = sim->now_us + 50 + sim_random(sim, sim->rates.delay_us_max);
-    if (sim->rates.link_bytes_ms != 0 &&
-        (packet->lane == LANE_ENTRIES || sim->rates.has_one_lane)) {
+    if (sim->rates.link_bytes_ms != 0 && packet->lane == LANE_ENTRIES) {
         at = transmit(sim, link, packet) + sim->rates.delay_us_max;
     } else if (sim->rates.in_order) {
         uint64_t *last = &link->last_us[packet->to->id > packet->from];

@@ -171,13 +171,6 @@ static void check_hang(struct sim *sim)
 static void begin_links(struct sim *sim)
 {
     sim->rates.link_bytes_ms = LINK_BYTES_MS * (1 + sim_random(sim, 2));
-    /* Replicas before 0.2.0 have one lane, so leases wait behind the entries. Their links must be faster: a follower
-     * whose leases wait for 2 s is cut off, and its clients then send their large writes again. */
-    sim->rates.has_one_lane = sim_chance(sim, 300000);
-    if (sim->rates.has_one_lane) {
-        sim->rates.link_bytes_ms = 8 * LINK_BYTES_MS;
-    }
-    sim->scene.leases_may_end = sim->rates.has_one_lane;
 }
 
 static void check_links(struct sim *sim)
@@ -185,7 +178,7 @@ static void check_links(struct sim *sim)
     struct sim_client *client = &sim->client[0];
     bool is_writing = false;
 
-    if (!sim->rates.has_one_lane && sim->now_us > client->lease_us + RENEWAL_US) {
+    if (sim->now_us > client->lease_us + RENEWAL_US) {
         sim_failed(sim, "a lease waits behind entries", client->id, client->lease_us);
     }
     for (size_t i = 0; i < SIM_WINDOW; i++) {
