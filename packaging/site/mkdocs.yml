@@ -24,13 +24,16 @@ nav:
       - docs/compatibility.md
       - docs/known-faults.md
       - docs/performance.md
-  - Guides:
+  - Files, locks and watches:
       - docs/using/mounts.md
       - docs/using/sharing-files.md
+      - docs/using/script-locks.md
       - docs/using/watching.md
       - docs/using/history.md
       - docs/using/mirrors.md
-      - docs/using/script-locks.md
+      - docs/using/containers.md
+      - docs/using/recipes.md
+  - Tools:
       - docs/using/deploying.md
       - docs/using/agents.md
       - docs/using/templates.md
@@ -39,8 +42,6 @@ nav:
       - docs/using/queues.md
       - docs/using/migration.md
       - docs/using/editing-nodes.md
-      - docs/using/containers.md
-      - docs/using/recipes.md
   - Operating:
       - docs/using/operations.md
       - docs/using/monitoring.md
@@ -61,8 +62,6 @@ nav:
       - docs/reference/agent.md
       - docs/reference/templates.md
       - docs/reference/copying.md
-      - docs/reference/history.md
-      - docs/reference/mirrors.md
       - docs/reference/joining.md
       - docs/reference/access.md
       - docs/reference/zookeeper.md
