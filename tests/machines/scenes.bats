@@ -1,0 +1,283 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# What only separate machines can show: power cuts, boots, shutdowns, a lack of memory and a pause. Some scenes run on NFS beside
+# quorumfs. Each is judged by what its programs have logged. Started by run.sh.
+#
+# shellcheck disable=SC2016 # commands for other shells
+
+load site
+
+count_of() { log_of "$1" | grep -c "^$2 " || true; }
+has_count() { (($(count_of "$1" "$2") >= $3)); }
+
+# lacking FILE: prints the lines of the standard input that the file lacks.
+lacking() { grep -vxFf "$1" || true; }
+
+# accepted MACHINE NAME: prints the lines that server.py has written without an error.
+accepted() { log_of "$1" | awk -v name="$2" '$1 == name && $2 == "wrote" { print $3 }'; }
+
+# is_stored SYSTEM FILE LINE
+is_stored() { stored "$1" "$2" | grep -x "$3"; }
+
+# end_server MACHINE NAME SYSTEM FILE: stops a server.py that writes again, and puts the lines that the file lacks into $VMS/lost.
+end_server()
+{
+    await has_count "$1" "$2 wrote" $(($(count_of "$1" "$2 wrote") + 10))
+    at "$1" "systemctl stop $2"
+    await is_stored "$3" "$4" "$(accepted "$1" "$2" | tail -n 1)"
+    stored "$3" "$4" >"$VMS/stored"
+    sort --check --numeric-sort --unique "$VMS/stored"
+    accepted "$1" "$2" | lacking "$VMS/stored" >"$VMS/lost"
+    note "$3: $(count_of "$1" "$2 wrote") lines accepted, $(wc -l <"$VMS/lost") of them lost; $(count_of "$1" "$2 failed") refused"
+}
+
+# has_saved MACHINE NAME SYSTEM PREFIX: all that saver.sh has written is stored, and it has met no error.
+has_saved()
+{
+    local found
+    found=$(stored "$3" "${4:-}$2.journal" && stored "$3" "${4:-}$2.state") || true
+    note "$3 has of $2 on $1: ${found//$'\n'/ }"
+    [[ ${found//$'\n'/ } =~ ^first\ last\ (first\ )?saved$ ]] && has_said "$1" "$2 has saved"
+}
+
+@test "power cuts of all replicas lose no acknowledged write" {
+    begin host1 host2 host3 web1
+    at web1 'mkdir /mnt/q/cuts'
+    start web1 writer 'exec writer.py /mnt/q/cuts'
+    await has_count web1 stored 1000
+    for ((cut = 1; cut <= 5; cut++)); do
+        cut_power host1 host2 host3
+        note "cut $cut after $(count_of web1 stored) acknowledged writes"
+        boot host1 host2 host3
+        await has_count web1 stored $(($(count_of web1 stored) + 100))
+    done
+    cut_power web1
+    await at host1 'sync -d /mnt/q/cuts'
+    at host1 'cd /mnt/q/cuts; sed "s/^/stored append /" append/log; ls mkdir | sed "s/^/stored mkdir /"
+        grep -r . rename | sed -En "s,^rename/(.*):\1$,stored rename \1,p"' >"$VMS/stored"
+    prints '' lacking "$VMS/stored" < <(log_of web1)
+    prints '' uniq --repeated <(sort "$VMS/stored")
+    wait_for_site
+    at host1 'quorumctl --timeout 120 verify'
+}
+
+@test "an agent whose host loses power within an install leaves one whole version" {
+    # Each part adds its version's letter to nginx's answer.
+    write_version() { at host1 "for i in {100..299}; do echo 'set \$all \${all}$1;' >nginx/parts/\$i; done"; }
+    answers() { [[ $(at web1 'curl -fsS http://localhost:8082/') =~ ^$1{200}$ ]]; }
+    begin host1 host2 web1
+    at host1 'mkdir nginx/parts; echo "server { listen 8082; set \$all \"\"; include parts/*; return 200 \$all; }" >nginx/conf.d/parts.conf'
+    write_version a
+    at host1 'quorumctl deploy -w 300 nginx /config/nginx'
+    await answers a
+    start web1 halt "exec halt_install.py $(at web1 'systemctl show --value -p MainPID quorumfs-watch@nginx') /etc/nginx/parts"
+    await has_said web1 watching
+    write_version b
+    start host1 deploy 'quorumctl deploy -w 600 /root/nginx /config/nginx; echo "deploy ends with $?" >/dev/ttyS1'
+    await has_said web1 'replaced .*'
+    cut_power web1
+    replaced=$(log_of web1 | sed -n 's/^replaced //p')
+    note "the power was cut after $replaced of 200 files"
+    ((replaced < 200))
+
+    cut_off web1
+    boot web1
+    await answers a
+    await has_said host1 'deploy ends with .*'
+    has_said host1 'deploy ends with 4'
+    reconnect web1
+    at host1 'quorumctl rollout wait --hosts 1 -w 300 /config/nginx; quorumctl deploy -w 300 nginx /config/nginx'
+    await answers b
+    prints '' at host1 'ssh web1 tar c -C /etc nginx | tar x -C /tmp; diff -r --no-dereference nginx /tmp/nginx'
+}
+
+@test "a host boots from its mirror while all replicas are off" {
+    begin host1 host2 web1
+    at host1 'mkdir /mnt/q/web; echo old >/mnt/q/web/page'
+    guide 4 mirror-mount
+    at web1 'ln -s /srv/web /var/www/html/web; sync -f /'
+    at host1 'seq 50000 >/mnt/q/web/large; echo new >/mnt/q/web/page'
+    await prints new page 80/web/page
+    await at web1 'grep -x "mirror_health whole" /srv/web/.quorumfs/status'
+    sleep 10 # duration: by which the saved copy may lag
+    cut_power host1 host2 web1
+    boot web1
+    prints new page 80/web/page
+    cmp <(page 80/web/large) <(seq 50000)
+}
+
+@test "a reboot keeps what plain services and a Docker container save while they stop" {
+    begin host1 host2 host3 web1
+    mount_nfs host2
+    at web1 'mkdir /mnt/q/app'
+    start_docker web1
+    start_container web1 container /mnt/q/app
+    start host2 quorumfs-service 'exec saver.sh near /mnt/q 30'
+    start host2 nfs-service 'exec saver.sh beside /mnt/nfs 30'
+    # It outlasts Docker, for which the mount waits anyway.
+    start web1 quorumfs-service 'exec saver.sh far /mnt/q 60'
+    await has_said host2 'near runs'
+    await has_said host2 'beside runs'
+    await has_said web1 'far runs'
+    reboot host2 web1
+    lost=
+    has_saved host2 beside NFS || lost+=' NFS'
+    has_saved host2 near quorumfs || lost+=' near'
+    has_saved web1 far quorumfs || lost+=' far'
+    has_saved web1 container quorumfs app/ || lost+=' container'
+    matches "$lost" ''
+    # Docker has started the container again, and that has found the tree.
+    await prints $'first\nlast\nfirst' stored quorumfs app/container.journal
+}
+
+@test "a container keeps its last writes when Docker and the mount stop together" {
+    begin host1 host2
+    mount_nfs host2
+    start_docker host2
+    at host2 'mkdir /mnt/{q,nfs}/app'
+    start_container host2 on-quorumfs /mnt/q/app
+    start_container host2 on-nfs /mnt/nfs/app
+    at host2 'systemctl stop quorumfs@q mnt-nfs.mount docker.socket docker'
+    lost=
+    has_saved host2 on-nfs NFS app/ || lost+=' NFS'
+    has_saved host2 on-quorumfs quorumfs app/ || lost+=' quorumfs'
+    matches "$lost" ''
+}
+
+@test "a lack of memory kills workers, and neither the mount, the replica, a locked job nor its open file" {
+    processes() { at host2 'systemctl show -p MainPID -p NRestarts quorumd quorumfs@q; pgrep -x quorumfs'; }
+    begin host1 host2 host3
+    # With a full cache, the mount is larger than any worker.
+    at host2 'for i in 1 2 3; do truncate -s 20M /mnt/q/$i; cat /mnt/q/$i >/dev/null; done'
+    (($(at host2 'ps -C quorumfs -o rss=') > 40000))
+    before=$(processes)
+    start host2 job 'exec flock /mnt/q/locks/job server.py job >/mnt/q/output'
+    await has_count host2 'job wrote' 1
+    at host2 workers.py
+    killed=$(at host2 dmesg | sed -n 's/.*Killed process [0-9]* (\([^)]*\)).*/\1/p' | sort | uniq -c | xargs)
+    note "the kernel has killed: $killed"
+    [[ $killed =~ ^[0-9]+\ workers.py$ ]]
+    matches "$(processes)" "$before"
+    at host2 'systemctl is-active job'
+    run -9 at host1 'setsid -w flock -E 9 -n /mnt/q/locks/job true'
+    at host2 'sync -d /mnt/q/output'
+    end_server host2 job quorumfs output
+    [ ! -s "$VMS/lost" ]
+    prints 0 count_of host2 'job failed'
+}
+
+@test "a paused lock holder is killed when it wakes, and none of its writes follows the next holder's" {
+    begin host1 host2 web1
+    start web1 job 'setsid -w flock /mnt/q/locks/job sh -c "exec 3>/mnt/q/report; echo half >&3; server.py job >>/mnt/q/journal"
+        echo "job has ended" >/dev/ttyS1'
+    await has_count web1 'job wrote' 4
+    start host1 next 'flock /mnt/q/locks/job sh -c "echo whole >/mnt/q/report; echo next >>/mnt/q/journal"; echo "next ends with $?" >/dev/ttyS1'
+    await has_count web1 'job wrote' $(($(count_of web1 'job wrote') + 10))
+    prints '' log_of host1
+    freeze web1
+    cut_off web1 # Otherwise the packets of the pause would arrive after it.
+    began=$SECONDS
+    await has_said host1 'next ends with .*'
+    has_said host1 'next ends with 0'
+    waited=$((SECONDS - began)) before=$(count_of web1 job)
+    reconnect web1
+    thaw web1
+    await has_said web1 'job has ended'
+    late=$(($(count_of web1 job) - before - 1))
+    note "the lock moved after $waited s; the job tried $late more writes"
+    ((waited >= 45)) # the lease
+    ((late <= 60)) # It did not need the end of its lease to notice.
+    await at web1 'touch /mnt/q/awake; sync -d /mnt/q'
+    prints whole stored quorumfs report
+    prints $'1\n*\nnext' stored quorumfs journal
+}
+
+# Runs `server >> log` on web1, on both systems.
+start_appending()
+{
+    begin host1 host2 web1
+    mount_nfs web1
+    start web1 on-quorumfs 'exec server.py on-quorumfs >>/mnt/q/log'
+    start web1 on-nfs 'exec server.py on-nfs >>/mnt/nfs/log'
+    await has_count web1 'on-quorumfs wrote' 10
+    await has_count web1 'on-nfs wrote' 10
+}
+
+# Meanwhile the call of another program times out, after which the mount refuses writes.
+wait_90_seconds()
+{
+    start web1 other 'touch /mnt/q/other; echo "touch ends with $?" >/dev/ttyS1'
+    sleep 90 # duration: of the outage
+    has_said web1 'touch ends with 1'
+}
+
+@test "server >> log keeps each accepted line while all servers are down for 90 s" {
+    start_appending
+    at host2 'systemctl stop quorumd'
+    at host1 'systemctl stop quorumd nfs-server'
+    wait_90_seconds
+    at host1 'systemctl start --no-block quorumd nfs-server'
+    at host2 'systemctl start quorumd'
+    end_server web1 on-nfs NFS log
+    [ ! -s "$VMS/lost" ]
+    end_server web1 on-quorumfs quorumfs log
+    [ ! -s "$VMS/lost" ]
+}
+
+@test "server >> log loses only the lines in flight when its host is cut off for 90 s" {
+    start_appending
+    cut_off web1
+    at_the_cut=$(count_of web1 on-quorumfs)
+    wait_90_seconds
+    reconnect web1
+    end_server web1 on-nfs NFS log
+    [ ! -s "$VMS/lost" ]
+    end_server web1 on-quorumfs quorumfs log
+    # They may have been applied, so the new session must not repeat them.
+    prints '' awk -v cut="$at_the_cut" '$1 < cut - 2 || $1 > cut + 2' "$VMS/lost"
+}
+
+@test "server > log loses at most five minutes when its host loses power after six" {
+    # lost_seconds NAME SYSTEM: prints the age at the cut of the oldest line that is missing.
+    lost_seconds()
+    {
+        stored "$2" log >"$VMS/stored"
+        seq "$(wc -l <"$VMS/stored")" | cmp - "$VMS/stored" >&2 || return
+        log_of web1 | awk -v name="$1" -v kept="$(wc -l <"$VMS/stored")" '
+            $1 == name { end = $4; if ($3 == kept + 1) oldest = $4 }
+            END { printf "%d", oldest ? end - oldest : 0 }'
+    }
+    begin host1 host2 web1
+    mount_nfs web1
+    start web1 on-quorumfs 'exec server.py on-quorumfs >/mnt/q/log'
+    start web1 on-nfs 'exec server.py on-nfs >/mnt/nfs/log'
+    await has_count web1 'on-quorumfs wrote' 720
+    cut_power web1
+    on_nfs=$(lost_seconds on-nfs NFS)
+    on_quorumfs=$(lost_seconds on-quorumfs quorumfs)
+    note "NFS has lost the last $on_nfs s, quorumfs the last $on_quorumfs s"
+    prints 0 count_of web1 'on-quorumfs failed'
+    ((on_quorumfs <= 300))
+    ((on_nfs <= 60))
+}
+
+@test "a missing name costs no request, and appears as soon as another host has created it" {
+    requests() { at web1 'sed -n "s/^requests //p" /mnt/q/.quorumfs/status'; }
+    begin host1 host2 web1
+    mount_nfs web1
+    before=$(requests)
+    start web1 on-quorumfs 'exec prober.py on-quorumfs /mnt/q/flag'
+    start web1 on-nfs 'exec prober.py on-nfs /mnt/nfs/flag'
+    await has_said web1 'on-quorumfs has probed'
+    await has_said web1 'on-nfs has probed'
+    asked=$(($(requests) - before))
+    at host1 'touch /mnt/q/flag /srv/nfs/flag'
+    began=$SECONDS
+    wait_for 60 has_said web1 'on-quorumfs has found it'
+    on_quorumfs=$((SECONDS - began))
+    await has_said web1 'on-nfs has found it'
+    note "quorumfs had $asked requests, and showed the file after $on_quorumfs s; NFS showed it after $((SECONDS - began)) s"
+    ((asked < 200))
+    ((on_quorumfs <= 3))
+}
