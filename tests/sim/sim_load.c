@@ -223,12 +223,10 @@ static void send_ephemeral(struct sim_client *client, const struct sim_write *wr
     send_create(client, write, path);
 }
 
-static void send_write(struct sim_client *client, const struct sim_write *write)
+/* `path` is the client's own file, and `other` its second name. */
+static void send_to_paths(struct sim_client *client, const struct sim_write *write,
+                          const char *path, const char *other)
 {
-    char path[32];
-    char other[32];
-    (void)snprintf(path, sizeof path, "/r%" PRIu64, client->id);
-    (void)snprintf(other, sizeof other, "/l%" PRIu64, client->id);
     switch (write->kind) {
     case SIM_WRITE_SETUP:
     case SIM_WRITE_OUTSIDE: /* write->value is never 0 for this kind. */
@@ -297,6 +295,15 @@ static void send_write(struct sim_client *client, const struct sim_write *write)
         send_close(client, write);
         break;
     }
+}
+
+static void send_write(struct sim_client *client, const struct sim_write *write)
+{
+    char path[32];
+    char other[32];
+    (void)snprintf(path, sizeof path, "/r%" PRIu64, client->id);
+    (void)snprintf(other, sizeof other, "/l%" PRIu64, client->id);
+    send_to_paths(client, write, path, other);
 }
 
 void sim_load_resend(struct sim_client *client)
