@@ -81,6 +81,10 @@ export CASES=stale_writes.py
     play elect_with_frozen_mount
 }
 
+@test "elect's previous session expires too if the tree is unmounted, because that mount may still publish" {
+    play elect_with_unmounted_tree
+}
+
 @test "quorumctl lock fails if a crash of the mount has lost its program's output, and not for another program's" {
     play lost_output
 }
