@@ -24,6 +24,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/logging.h"
+#include "common/host/resident.h"
 #include "common/host/systemd.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/process.h"
@@ -195,6 +196,7 @@ pid_t supervisor_fork(void)
     stopper.table->stopped_jobs = supervisor.stopped_jobs;
     pid_t pid = fork();
     (void)close(supervisor.ends[pid == 0 ? 0 : 1]);
+    resident_keep_code();
     if (pid == 0) {
         (void)prctl(PR_SET_NAME, "quorumfs");
         (void)signal(SIGHUP, SIG_IGN); /* Ignore SIGHUP until life.c installs its handler. */

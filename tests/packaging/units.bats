@@ -180,6 +180,20 @@ done
 SCRIPT
 }
 
+@test "the replica, the mount and a keeper lock their code in memory" {
+    with_a_replica <<'SCRIPT'
+has_locked_code() { grep -m1 -A30 ' r-xp .*/quorum[a-z]*$' "/proc/$1/smaps" | grep -m1 VmFlags | grep -w lo; }
+printf 'SERVERS=%s\nMOUNTPOINT=/mnt/q\n' "$SOCKET" >/etc/quorumfs/mounts/q
+systemctl daemon-reload
+systemctl start quorumfs@q
+has_locked_code "$(systemctl show -P MainPID quorumd)"
+supervisor=$(systemctl show -P MainPID quorumfs@q)
+has_locked_code "$supervisor"
+has_locked_code "$(pgrep -P "$supervisor" -x quorumfs)"
+quorumctl lock /job -- sh -c 'grep "^VmLck:.*[1-9]" /proc/$PPID/status'
+SCRIPT
+}
+
 @test "a mount precedes Docker and Podman, unless it needs one of them" {
     with_a_replica <<'SCRIPT'
 cd /etc/systemd/system
