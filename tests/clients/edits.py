@@ -170,6 +170,16 @@ class Edits(unittest.TestCase):
         self.expect_edit(restore, b'1')
         self.shell('test "$(echo *)" = "dir mark"')
 
+    def test_restore_leaves_unrecorded_nodes_in_their_directory(self):
+        self.shell('mkdir a b b/own; printf 1 >a/f; printf 2 >b/f; q history --none $TOP/b/own')
+        restore = self.remember()
+        self.shell(f'mv a a.old; mv b a; {restore}; sync -d "$M"; test "$(echo */*)" = "a/f b/f b/own"')
+
+    def test_restore_brings_back_a_directory_whose_files_cannot_leave_its_quota(self):
+        self.shell('mkdir app; printf 1 >app/f; printf 2 >app/g; q quota --nodes 100 $TOP/app')
+        restore = self.remember()
+        self.shell(f'mv app app.old; mkdir app; mv app.old/f app/; {restore}; sync -d "$M"; test "$(echo */*)" = "app/f app/g"')
+
     def test_restore_edits_a_node_that_was_emptied_and_opened(self):
         self.zk.create(self.conf, b'1')
         restore = self.remember()
