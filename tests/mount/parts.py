@@ -254,6 +254,21 @@ def lost_end(world):
     expect(watchers)
 
 
+def stop(world):
+    watchers, host = watch(world), world.host('writer', 1, PATIENT)
+    quick, slow = create(host, 'quick'), create(host, 'slow')
+    expect(watchers, quick='N', slow='N')
+    for fd in quick, slow:
+        os.write(fd, b'one')
+    host.holder.terminate()
+    wait_until(lambda: b'event=signal' in read(f'{host.root}.log'), 'the mount stops')
+    os.write(quick, b'two')
+    os.close(quick)
+    host.holder.wait(PATIENCE)
+    expect(watchers, quick='MC', slow='M')
+    assert (newest(world, 'in/quick'), newest(world, 'in/slow')) == (b'onetwo', b'one')
+
+
 def missed(world):
     watchers, host = watch(world, is_remote=True), world.host('writer', 1, TIMED)
 
