@@ -281,3 +281,21 @@ wait_90_seconds()
     ((asked < 200))
     ((on_quorumfs <= 3))
 }
+
+@test "a cached path through a bind mount costs no request on either kernel" {
+    for machine in host1 host3; do
+        new_disk "$machine" raw "$IMAGE/disk"
+        boot "$machine"
+        at "$machine" 'tar xz --strip-components 1' <"$ARCHIVE"
+        at "$machine" 'cat >walker.py; ./install.sh; mkdir /mnt/q /srv/site
+            systemd-run --quiet --property Type=notify --same-dir /usr/local/sbin/quorumd
+            quorumfs "unix:$PWD/quorum-data/quorumd.sock" /mnt/q
+            mkdir /mnt/q/site; echo page >/mnt/q/site/page; mount --bind /mnt/q/site /srv/site' <"$BATS_TEST_DIRNAME/guest/walker.py"
+        sleep 5 # duration: names are cached after three quiet seconds
+        direct=$(at "$machine" 'python3 walker.py /mnt/q /mnt/q/site/page')
+        bound=$(at "$machine" 'python3 walker.py /mnt/q /srv/site/page')
+        note "Linux $(at "$machine" 'uname -r'): 5,000 stat calls cost $direct requests, and $bound through a bind mount"
+        ((bound < 250))
+        cut_power "$machine"
+    done
+}
