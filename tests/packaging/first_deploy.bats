@@ -136,7 +136,8 @@ SCRIPT
     start_job dir
     start_job file
     runs spared
-    at 2 systemd-run -p ExecStop="sh -c 'until [ -e /srv/admin/judged ]; do sleep 1; done'" sleep infinity
+    # This unit stops after the mount, and keeps systemd from killing the jobs.
+    at 2 systemd-run -p Before=quorumfs@q.service -p ExecStop="sh -c 'until [ -e /srv/admin/judged ]; do sleep 1; done'" sleep infinity
     shut_down 2 3>&- &
     wait_for 60 at 1 setsid -w mkdir /mnt/q/locks/dir
     not runs dir
