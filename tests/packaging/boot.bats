@@ -201,7 +201,7 @@ path_units_work()
     done
     at 1 sh -c "echo $1 >/mnt/q/app.conf"
     for host in 4 5; do
-        wait_for 60 at "$host" grep -x "$1" /run/seen
+        wait_for 60 at "$host" grep -x "$1" /run/seen || prints "$1" at "$host" cat /run/seen
     done
 }
 
