@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* What becomes of a backslash outside quotes, unless it is doubled or continues its line. */
+/* The treatment of a backslash outside quotes, unless it is doubled or continues its line. */
 enum env_backslashes {
     ENV_DROP_BACKSLASHES, /* as systemd does */
     ENV_KEEP_BACKSLASHES,
