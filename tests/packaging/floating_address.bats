@@ -172,3 +172,15 @@ restart_and_pull()
     in_background on 2 env QUORUMFS_FENCE=1 "$SCRIPT" 192.0.2.10/24 eth1 2>"$T/host2.log"
     wait_for 30 prints '192.0.2.10/32 192.0.2.2/24' addresses 2
 }
+
+@test "a device that gets its address and its routes while the script looks at them gets no placeholder" {
+    on 2 ip link set eth1 up
+    mkdir "$T/bin"
+    printf '%s\n' '#!/bin/sh' 'PATH=${PATH#*:}' \
+        'case $* in *"route show"*) ip address add 192.0.2.2/24 dev eth1; ip route add default via 192.0.2.4 ;; esac' \
+        'exec ip "$@"' | install /dev/stdin "$T/bin/ip"
+    in_background on 2 env QUORUMFS_FENCE=1 PATH="$T/bin:$PATH" "$SCRIPT" 192.0.2.10/24 eth1 2>"$T/host2.log"
+    answers 2
+    has_network 2
+    prints '' cat "$T/host2.log"
+}
