@@ -43,6 +43,12 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
     [ "${lines[-3]}" = '    # status 1 instead of 3: false' ]
 }
 
+@test "so it does an exception of Python" {
+    add_test a '' 'seq 9; python3 -c "assert False, 7"'
+    run -1 tests/run.sh cluster
+    [ "${lines[-3]}" = '    # AssertionError: 7' ]
+}
+
 @test "make soak gives timed tests no allowance for a busy machine, except under sanitizers" {
     add_test a timed 'echo "timed=${BUSY_MS:-default}" >>busy'
     add_test a '' 'echo "other=${BUSY_MS:-default}" >>busy'
