@@ -4,8 +4,8 @@
 # The packages of this build replace those of the last release, by the steps of the manual; a stage of `make soak`.
 # Machines 1 to 3 have a replica and a mount, and 4 has only a mount, with a key and a mirror, and a watch. All of them
 # keep writing. Meanwhile a job holds a lock, and the last release's deploy of a template with a secret bakes. Machine 5 has a script
-# with a mkdir lock under stop_jobs. Before that, all machines try the new packages, and go back, while a service is
-# registered, a leader is elected, a queue has jobs, and `once` has a record.
+# with a mkdir lock under stop_jobs. Before that, all machines try the new packages, and go back, while a log stays
+# open, a lock is held, a service is registered, a leader has a floating address, a queue has jobs, and `once` has a record.
 #
 # OLD_DEBS and NEW_DEBS name directories with existing packages.
 
@@ -52,7 +52,7 @@ start_site()
 {
     local i
     for i in 1 2 3; do
-        new_machine "$i"
+        new_machine "$i" --cap-add NET_ADMIN,NET_RAW
         on_disk "$i" <<SCRIPT
 (umask 077; echo "the key of this test" >/etc/quorumfs/peer.key)
 printf '%s\n' 'id = $i' 'listen = 0.0.0.0:2181' 'data = /var/lib/quorumfs' 'key_file = /etc/quorumfs/peer.key' \
@@ -71,7 +71,7 @@ SCRIPT
 # add_host N OPTIONS
 add_host()
 {
-    new_machine "$1"
+    new_machine "$1" --cap-add NET_ADMIN,NET_RAW
     on_disk "$1" <<SCRIPT
 (umask 077; echo '$(at 1 quorumctl key add "m$1")' >/etc/quorumfs/mount.key)
 mkdir -p /mnt/q /etc/quorumfs/mounts
@@ -234,15 +234,52 @@ remote() { echo quorumctl --server 10.78.0.1,10.78.0.2,10.78.0.3 --key /etc/quor
 queue() { at 4 sh /usr/share/doc/quorumfs/examples/work-queue.sh "$1" /mnt/q/queue "${@:2}"; }
 
 # A new session or a new term would show in these.
-registration_and_leader() { at 1 sh -ec 'quorumctl --json stat /services/m4; quorumctl elect /leader'; }
+registration_and_leader()
+{
+    at 1 sh -ec 'quorumctl --json stat /services/m4; quorumctl --json stat /services/10.78.0.2:80; quorumctl elect /leader'
+}
+
+# stand_for_address N [OPTION...]: the candidate runs a copy of the script that is installed now.
+stand_for_address()
+{
+    at "$1" install /usr/share/doc/quorumfs/examples/floating-address.sh /usr/local/bin
+    at "$1" systemd-run --unit address quorumctl "${@:2}" elect /leader -- floating-address.sh 10.78.0.10/24 eth0
+}
+
+has_address() { [ -n "$(at "$1" ip -o address show to 10.78.0.10)" ]; }
+
+# The log is on a mount of fstab, and no line of it is published before its end.
+open_log()
+{
+    at 2 systemd-run --unit open-log -p StandardOutput=truncate:/mnt/q/open.log \
+        sh -c 'i=0; until [ -e /root/close ]; do echo $((i += 1)) || exit; sleep 0.1; done; echo $i >/root/lines' # pace
+}
+
+close_log()
+{
+    at 2 touch /root/close
+    wait_for 60 at 2 test -s /root/lines
+    seq "$(at 2 cat /root/lines)" >"$T/lines"
+    wait_for 60 has_open_log
+}
+
+has_open_log() { at 4 cat /mnt/q/open.log | cmp - "$T/lines"; }
 
 start_services()
 {
     at 1 mkdir /mnt/q/services
     at 4 systemd-run --unit listed sh -c "exec $(remote run --register /services/m4=10.78.0.4:80 -- sleep infinity)"
-    at 4 systemd-run --unit leader sh -c "exec $(remote elect /leader -- sleep infinity)"
+    at 4 systemd-run --unit holder sh -c "exec $(remote lock /kept -- sleep infinity)"
+    at 2 sh -e <<'SCRIPT'
+mkdir -p /etc/quorumfs/services
+printf '%s\n' DIRECTORY=/services ADDRESS=10.78.0.2:80 HEALTH=true >/etc/quorumfs/services/app
+systemctl start quorumfs-register@app
+SCRIPT
+    stand_for_address 4 --server 10.78.0.1,10.78.0.2,10.78.0.3 --key /etc/quorumfs/mount.key
+    wait_for 60 has_address 4
     wait_for 60 registration_and_leader
     registration_and_leader >"$T/services"
+    open_log
     queue put old
     DAY=$(date +%F)
     prints ran at 4 quorumctl once --per 1d /mnt/q/old.runs -- echo ran
@@ -257,19 +294,23 @@ skips_today()
 
 use_services_with_new_programs()
 {
-    at 1 systemd-run --unit standby quorumctl elect /leader -- touch /root/has-led
+    stand_for_address 1
     wait_for 60 at 1 sh -c 'quorumctl locks /leader | grep m1'
     prints old queue work cat
     queue put new
     skips_today /mnt/q/old.runs
     prints ran at 4 quorumctl once --per 1d /mnt/q/new.runs -c 'echo ran'
-    at 1 systemctl stop standby
+    has_address 4
+    at 1 systemctl stop address
+    close_log
 }
 
 services_have_lasted()
 {
     registration_and_leader | diff "$T/services" -
-    at 1 test ! -e /root/has-led
+    has_address 4
+    has_open_log
+    run -122 at 1 quorumctl lock --nowait /kept -- true
     prints new queue work cat
     skips_today /mnt/q/old.runs
     skips_today /mnt/q/new.runs
@@ -293,6 +334,7 @@ try_and_go_back()
     a_deploy_arrives
     at 1 sh -ec 'cat >/mnt/q/large' <"$T/large"
     use_services_with_new_programs
+    prints "$level" at 1 sh -c 'quorumctl --json status | jq .feature_level'
 
     install_packages 4 "$OLD_DEBS"
     at 4 systemctl restart quorumfs@q quorumfs-watch@app
@@ -367,6 +409,10 @@ has_everything()
     lock_and_bake_have_lasted
     script_has_lasted
     registration_and_leader | diff "$T/services" -
+    stand_for_address 1
+    at 4 systemctl stop address
+    wait_for 60 has_address 1
+    run ! has_address 4
     skips_today /mnt/q/old.runs
     for i in "${MACHINES[@]}"; do
         has_everything "$i"
