@@ -15,7 +15,7 @@ import org.apache.curator.retry.RetryForever;
 public final class CuratorLockHolder {
     private static CuratorFramework connect(String servers) {
         CuratorFramework client = CuratorFrameworkFactory.builder().connectString(servers).ensembleTracker(false)
-                .sessionTimeoutMs(40000).retryPolicy(new RetryForever(100)).build();
+                .sessionTimeoutMs(300000).retryPolicy(new RetryForever(100)).build();
         client.start();
         return client;
     }

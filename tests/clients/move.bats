@@ -10,14 +10,15 @@ load ../lib/clients
 load ../lib/cluster
 load ../lib/move_guide
 
+# The sessions must outlast a start of ZooKeeper, which can take 40 s on a busy machine.
 setup()
 {
     ensemble_setup
-    start_with 1 'zk_connections_max = 0'
+    start_with 1 'zk_connections_max = 0' 'zk_timeout_ms_max = 300000'
     listen_at none
     zookeeper_config 1 1 "${CLIENT_PORTS[1]}"
     ln -s ../zookeeper1/data "$T/1/zookeeper"
-    printf '%s\n' snapCount=100 preAllocSize=256 >>"$T/zookeeper1/zoo.cfg"
+    printf '%s\n' snapCount=100 preAllocSize=256 maxSessionTimeout=300000 >>"$T/zookeeper1/zoo.cfg"
 }
 
 teardown() { ensemble_teardown; }

@@ -16,7 +16,7 @@ import threading
 import jute
 
 ADDRESS, STATE = sys.argv[2:4]
-TIMEOUT_MS = 40000
+TIMEOUT_MS = 300000
 DIRS = [f'/d{number}' for number in range(20)]
 
 
