@@ -66,6 +66,14 @@ move_sessions()
     ctl 1 import --files "$T/zookeeper" /
 }
 
+# leave_open NAME: leaves a file of which a timed publish has stored a part.
+leave_open()
+{
+    # shellcheck disable=SC2016 # for the inner shell
+    in_background sh -c 'exec >"$0"; echo part; exec sleep 1000' "$T/timed/$1"
+    wait_for 20 grep part "$T/a/$1"
+}
+
 # deploy TEXT: deploys a directory to the watch of web1.
 deploy()
 {
@@ -166,6 +174,8 @@ if [ -e "$name.tar.xz" ]; then
 fi
 move_sessions >/dev/null
 mount_tree a 1
+OPTIONS='-o publish_after=1' mount_tree timed 1
+leave_open open-in-store
 make_files
 make_nodes >/dev/null
 deploy v1 >/dev/null
@@ -183,6 +193,7 @@ stop_batches >/dev/null
 ctl 1 once /nightly.runs -- true
 begin_rollback >/dev/null
 change_files
+leave_open open-in-log
 sync "$T/a"
 dump_tree extended >"$T/listing"
 kill_replica 1
