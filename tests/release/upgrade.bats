@@ -251,6 +251,7 @@ has_address() { [ -n "$(at "$1" ip -o address show to 10.78.0.10)" ]; }
 # The log is on a mount of fstab, and no line of it is published before its end.
 open_log()
 {
+    # shellcheck disable=SC2016 # for the inner shell
     at 2 systemd-run --unit open-log -p StandardOutput=truncate:/mnt/q/open.log \
         sh -c 'i=0; until [ -e /root/close ]; do echo $((i += 1)) || exit; sleep 0.1; done; echo $i >/root/lines' # pace
 }
