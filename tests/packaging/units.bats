@@ -74,6 +74,28 @@ quorumfs --file /etc/quorumfs/mounts/q 2>&1 | grep 'add a line SERVERS='
 SCRIPT
 }
 
+@test "with the guide's lines, a daemon that exits on a failed write returns after an outage, and without them it stays down" {
+    load ../lib/blocks
+    { printf 'lines=%q\n' "$(block_text daemon-outlasts-outage)" && cat; } <<'SCRIPT' | with_a_replica
+printf 'SERVERS=%s\nMOUNTPOINT=/mnt/q\nOPTIONS=timeo=1\n' "$SOCKET" >/etc/quorumfs/mounts/q
+for name in plain guided; do
+    printf '%s\n' '[Unit]' RequiresMountsFor=/mnt/q StartLimitIntervalSec=100 '[Service]' Restart=on-failure \
+        'ExecStart=sh -ec "while :; do touch /mnt/q/%N; sleep 0.2; done"' >/etc/systemd/system/$name.service # pace
+done
+echo "$lines" >>/etc/systemd/system/guided.service
+systemctl daemon-reload
+systemctl start plain guided
+await ls /mnt/q/plain /mnt/q/guided
+systemctl stop quorumd
+await systemctl is-failed plain
+await sh -c '[ "$(systemctl show -P NRestarts guided)" -gt 5 ]'
+systemctl start quorumd
+quorumctl rm /guided
+await quorumctl stat /guided
+systemctl is-failed plain
+SCRIPT
+}
+
 @test "the journal has the lines of all three programs under the priority of their level" {
     with_a_replica <<'SCRIPT'
 logs() { await sh -c "journalctl -t $1 -p $2..$2 -o cat | grep '^$3'"; }
