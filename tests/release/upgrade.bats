@@ -243,7 +243,7 @@ registration_and_leader()
 stand_for_address()
 {
     at "$1" install /usr/share/doc/quorumfs/examples/floating-address.sh /usr/local/bin
-    at "$1" systemd-run --unit address quorumctl "${@:2}" elect /leader -- floating-address.sh 10.78.0.10/24 eth0
+    at "$1" systemd-run --collect --unit address quorumctl "${@:2}" elect /leader -- floating-address.sh 10.78.0.10/24 eth0
 }
 
 has_address() { [ -n "$(at "$1" ip -o address show to 10.78.0.10)" ]; }
@@ -256,12 +256,15 @@ open_log()
         sh -c 'i=0; until [ -e /root/close ]; do echo $((i += 1)) || exit; sleep 0.1; done; echo $i >/root/lines' # pace
 }
 
+# The mount switches to the new program only then.
 close_log()
 {
+    run ! runs_installed 2 quorumfs
     at 2 touch /root/close
     wait_for 60 at 2 test -s /root/lines
     seq "$(at 2 cat /root/lines)" >"$T/lines"
     wait_for 60 has_open_log
+    wait_for 120 runs_installed 2 quorumfs
 }
 
 has_open_log() { at 4 cat /mnt/q/open.log | cmp - "$T/lines"; }
@@ -325,7 +328,8 @@ try_and_go_back()
     version=$(at 1 quorumd --version)
     start_services
     at 3 sed -i "1i feature_level = $level" /etc/quorumfs/quorumd.conf
-    for i in "${MACHINES[@]}"; do
+    install_packages 2 "$NEW_DEBS"
+    for i in 1 3 4; do
         install_new_packages "$i"
     done
     for i in 1 2 3; do
