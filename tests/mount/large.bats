@@ -10,6 +10,9 @@ SETTINGS="file_bytes_max = ${LARGEST}M"
 # random MIB FILE: fills FILE with MIB MiB of random bytes.
 random() { head -c "$1"M /dev/urandom >"$2"; }
 
+# Prints the metric that counts the kernel's writes to $A.
+writes() { grep 'mount_request_seconds_count.*operation="write"' "$A/.quorumfs/metrics"; }
+
 @test "files up to the size limit reach other hosts whole; a larger size gives EFBIG and changes nothing" {
     random "$LARGEST" "$T/f"
     cp "$T/f" "$A/f"
@@ -25,9 +28,9 @@ random() { head -c "$1"M /dev/urandom >"$2"; }
 @test "a large file is copied by the ensemble, and gets its first name, in one step" {
     random 8 "$T/f"
     cp "$T/f" "$A/f"
-    before=$(figure "$A" calls)
+    before=$(writes)
     cp "$A/f" "$A/copy"
-    [ $(($(figure "$A" calls) - before)) -lt 9 ] # Sending the data would take 9 calls.
+    prints "$before" writes
     python <<'PYTHON'
 fd = os.open(A, O_TMPFILE | O_WRONLY, 0o600)
 with open(f'{T}/f', 'rb') as source:
