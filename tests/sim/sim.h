@@ -74,6 +74,7 @@ struct sim_rates {
     uint32_t away_ppm;      /* per tick: a client stays away until its session is about to expire */
     uint64_t slow_every_us; /* a disk becomes slow, or fast again */
     uint64_t link_bytes_ms; /* speed of each direction of a link; 0: unlimited */
+    uint64_t queue_us;      /* on such a link, other messages wait this long behind entries */
     uint32_t session_ms;    /* the clients' session timeout */
     uint64_t copy_at_us;    /* all data directories are copied, to be put back later; 0: never */
     uint64_t damage_at_us;  /* when one disk is damaged or reverts to an old copy; 0: never */
@@ -116,6 +117,7 @@ struct sim_scene {
     bool
         has_old_clients; /* like mounts of feature level 14, they renew no lease while they attach */
     bool loses_entries;  /* no entry or command reaches another replica */
+    bool sends_once;     /* nothing is lost, so no entry may cross a slow link twice */
     struct sim_node *victim; /* the node that the scene is about, or NULL */
     uint64_t doomed_session; /* the session of client 0, if that client is not healthy */
     unsigned step;           /* how far the script has come */

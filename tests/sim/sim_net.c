@@ -239,7 +239,12 @@ static uint64_t transmit(struct sim *sim, struct sim_link *link, const struct pa
     uint64_t wait_us = MAX(*busy_us, sim->now_us) - sim->now_us;
     uint64_t bytes = sizeof packet->raft + packet->bytes.len;
     for (size_t i = 0; i < packet->raft.entry_count; i++) {
-        bytes += packet->raft.entries[i]->len;
+        const struct raft_entry *entry = packet->raft.entries[i];
+        if (sim->scene.sends_once && entry->index <= link->sent_index) {
+            sim_failed(sim, "an entry crosses a slow link twice", packet->to->id, entry->index);
+        }
+        link->sent_index = entry->index;
+        bytes += entry->len;
     }
     if (wait_us * speed / 1000 > CLOGGED_BYTES) {
         sim_failed(sim, "a link is clogged", packet->from, packet->to->id);
@@ -265,7 +270,9 @@ static void post(struct sim *sim, struct packet *packet)
     if (sim->rates.link_bytes_ms != 0 && packet->lane == LANE_ENTRIES) {
         at = transmit(sim, link, packet) + sim->rates.delay_us_max;
     } else if (sim->rates.in_order) {
-        uint64_t *last = &link->last_us[packet->to->id > packet->from];
+        size_t direction = packet->to->id > packet->from;
+        uint64_t *last = &link->last_us[direction];
+        at = MAX(at, MIN(link->busy_us[direction], sim->now_us + sim->rates.queue_us));
         at = at > *last ? at : *last;
         *last = at;
     }

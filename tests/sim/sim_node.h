@@ -146,6 +146,7 @@ struct sim_link {
     /* Used with in_order: the time of the last delivery to the node with the lower id [0] and the higher id [1]. */
     uint64_t last_us[2];
     uint64_t busy_us[2]; /* on a slow link: when the last entries will have been transmitted */
+    uint64_t sent_index; /* the last entry that has entered a slow link */
 };
 
 /* Copies the first `count` hashes. The caller frees `hash`. */

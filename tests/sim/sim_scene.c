@@ -27,6 +27,9 @@
 #define NAP_US           1300000u /* the longest silence of a client with such a session */
 #define EXPIRY_LATE_US   (2 * SIM_SECOND_US)
 #define PRIORITY_TERM_US (5 * SIM_SECOND_US)
+#define QUEUE_US         700000u /* longer than an election timeout */
+#define WHIM_PPM         50000u
+#define LATE_US          100000u
 #define BACKLOG_US       (12 * SIM_SECOND_US) /* longer than a session timeout */
 
 struct sim_node *sim_scene_leader(struct sim *sim)
@@ -171,6 +174,7 @@ static void check_hang(struct sim *sim)
 static void begin_links(struct sim *sim)
 {
     sim->rates.link_bytes_ms = LINK_BYTES_MS * (1 + sim_random(sim, 2));
+    sim->scene.sends_once = true;
 }
 
 static void check_links(struct sim *sim)
@@ -187,6 +191,47 @@ static void check_links(struct sim *sim)
     if (!is_writing && client->attached && sim_scene_played_us(sim) < LARGE_WRITES_US) {
         (void)sim_load_begin(client, &(struct sim_write){.kind = SIM_WRITE_LARGE});
     }
+}
+
+/* ---- heartbeats in a full queue ---- */
+
+/* Both lanes share the queue of a router. One large write fills it, and so interrupts the heartbeats. */
+static void begin_queue(struct sim *sim)
+{
+    sim->rates.link_bytes_ms = 2 * LINK_BYTES_MS;
+    sim->rates.queue_us = QUEUE_US;
+}
+
+static void fill_queue(struct sim *sim)
+{
+    struct sim_client *client = &sim->client[0];
+
+    if (sim->scene.step == 0 && client->attached &&
+        sim_load_begin(client, &(struct sim_write){.kind = SIM_WRITE_LARGE})) {
+        sim->scene.step = 1;
+    }
+}
+
+/* ---- clients that attach again while the leader ends their sessions ---- */
+
+static void end_late_clients(struct sim *sim, void *arg)
+{
+    (void)arg;
+    sim->rates.delay_us_max = LATE_US / 10;
+}
+
+/* Slow disks and links leave time between the proposal of an attach and its commit. The model checks that a close or a
+ * command from before the attach has no effect after it. */
+static void begin_late_clients(struct sim *sim)
+{
+    sim->scene.leases_may_end = true;
+    sim->scene.leaders_max = UINT64_MAX;
+    sim->rates.away_ppm = sim->rates.leave_ppm = WHIM_PPM;
+    sim->rates.delay_us_max = LATE_US;
+    for (size_t i = 0; i < sim->node_count; i++) {
+        sim->node[i].slow_sync_us = LATE_US;
+    }
+    sim_at(sim, sim->faults_until_us, end_late_clients, NULL);
 }
 
 /* ---- a new leader whose first entry waits behind a backlog ---- */
@@ -400,6 +445,10 @@ static const struct sim_script scripts[] = {
      NAP_SESSION_MS, NULL},
     {"a restart of the leader on slow disks", begin_restart, check_restart, 25 * SIM_SECOND_US,
      22 * SIM_SECOND_US, SESSION_MS, NULL},
+    {"heartbeats in a full queue", begin_queue, fill_queue, 10 * SIM_SECOND_US, 9 * SIM_SECOND_US,
+     SESSION_MS, NULL},
+    {"late clients", begin_late_clients, NULL, 20 * SIM_SECOND_US, UINT64_MAX, NAP_SESSION_MS,
+     NULL},
 };
 
 #define OWN_SCRIPTS (sizeof scripts / sizeof scripts[0])
