@@ -107,7 +107,9 @@ void batches_check_pause(const struct job *job)
     const struct machine *machine = &job->machine;
     bool follows_left_pin = machine->leftover != LEFTOVER_NONE;
 
-    if (world.batch == 0 || machine->fleet.counts[STANDING_PENDING] == 0) {
+    /* A deploy may announce a batch before it learns that another has its lock. The tree refuses that batch. */
+    if (world.batch == 0 || machine->fleet.counts[STANDING_PENDING] == 0 ||
+        job != job_last_locked()) {
         return;
     }
     for (const struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
