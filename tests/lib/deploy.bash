@@ -57,7 +57,7 @@ stall()
     : >"$T/$1.slow"
     start_deploy "${@:2}"
     DEPLOY=$!
-    wait_for 10 grep -x "$2" "$T/$1"
+    wait_for 20 grep -x "$2" "$T/$1" # A left pin and earlier batches may come first.
 }
 
 # ends_with STATUS TEXT PATTERN: the stalled deploy of TEXT exits with this status and output.
