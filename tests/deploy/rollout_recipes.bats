@@ -1,15 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # commands for other shells
 #
-# Tests the recipes in which hosts report the result of a rollout, as the manual has them. nginx is set up with the
-# commands of release 0.3.0. Each host has a folder $T/webN for its /etc, /run and /var.
+# Tests the recipes in which hosts report the result of a rollout, as the manual has them. nginx is set up with
+# `--exec`. Each host has a folder $T/webN for its /etc, /run and /var.
 
 load ../lib/mounts
 load ../lib/netns
 load ../lib/recipes
 own_replicas
 
-RELEASED=$BATS_TEST_DIRNAME/../agent/watch-0.3.0
 : "${REQUEST_RATE:=30}" # requests per second to each nginx
 
 setup()
@@ -23,7 +22,7 @@ setup()
     mount_tree a 1
     mkdir "$A/config"
     ctl 1 history --keep 30d /config
-    script reload-workers <"$RELEASED/reload-workers"
+    script reload-workers <"$BATS_TEST_DIRNAME/reload-workers"
 }
 
 teardown()
@@ -51,13 +50,18 @@ watch_as()
     start_watch "$1" "quorumctl --mount $A watch --file $T/watch$1.conf"
 }
 
-# watch_nginx N: does on host N what quorumfs-watch@.service does with the released file.
+# watch_nginx N: starts an agent on host N whose own command copies the files and reloads nginx.
 watch_nginx()
 {
-    local settings
-    mapfile -t settings < <(sed "/^#/d; s|/mnt/q|$A|; s, /\(etc\|run\|var\)/, $T/web$1/\1/,g" "$RELEASED/nginx")
-    start_watch "$1" "env ${settings[*]@Q} sh -c \
-        'exec quorumctl --mount \"\$MOUNTPOINT\" watch -r \$OPTIONS --check \"\$CHECK\" --exec \"\$EXEC\" \"\$WATCH\"'"
+    local root=$T/web$1
+    cat >"$T/watch$1.conf" <<CONF
+path = /config/nginx
+recursive = true
+back = true
+check = unshare --mount sh -c 'mount --bind "\$QUORUMFS_DIR" $root/etc/nginx && nginx -q -t'
+exec = rsync -aA --checksum --delete "\$QUORUMFS_DIR/" $root/etc/nginx/ && reload-workers HUP $root/run/nginx.pid || { tail -n 2 $root/var/log/nginx/error.log; exit 1; }
+CONF
+    start_watch "$1" "quorumctl --mount $A watch --file $T/watch$1.conf"
 }
 
 # hosts_have N PATH: waits until N hosts have installed the current state of PATH.

@@ -45,7 +45,7 @@ set_up_host()
 mkdir /mnt/q /etc/systemd/system/nginx.service.d
 echo 'pid /run/nginx.pid; events {} http { include /mnt/q/nginx/*.conf; }' >/etc/nginx/nginx.conf
 echo '$(block_text service-needs-mount)' >/etc/systemd/system/nginx.service.d/tree.conf
-printf '%s\n' MOUNTPOINT=/mnt/q WATCH=/nginx 'CHECK=nginx -t -q' 'EXEC=systemctl try-reload-or-restart nginx' >/etc/quorumfs/watches/nginx
+printf '%s\n' 'mount = /mnt/q' 'path = /nginx' 'check = nginx -t -q' 'exec = systemctl try-reload-or-restart nginx' >/etc/quorumfs/watches/nginx.conf
 printf '%s\n' 'AuthorizedKeysFile /mnt/q/ssh/%u' 'UsePAM no' 'HostKey /etc/ssh/ssh_host_ed25519_key' >/etc/ssh/sshd_config
 usermod --password '*' root
 SCRIPT

@@ -103,13 +103,12 @@ script_has_lasted()
     at 1 mkdir /mnt/q/locks/script
 }
 
-# The watch has a file in the oldest released form.
 start_watch()
 {
     at 1 sh -ec 'mkdir -p /mnt/q/config/app /root/app; quorumctl history --keep 1d /config'
     at 4 sh -e <<'SCRIPT'
 mkdir -p /etc/quorumfs/watches
-printf '%s\n' MOUNTPOINT=/mnt/q WATCH=/config/app 'EXEC=cp -aT "$QUORUMFS_DIR" /root/app' >/etc/quorumfs/watches/app
+printf '%s\n' 'mount = /mnt/q' 'path = /config/app' 'exec = cp -aT "$QUORUMFS_DIR" /root/app' >/etc/quorumfs/watches/app.conf
 systemctl enable --now quorumfs-watch@app
 SCRIPT
 }
