@@ -17,7 +17,7 @@ _quorumfs_help()
                     print piece, value
                 } else if (sub(/^\[no\]/, "", piece)) {
                     print piece "\nno" piece
-                } else if (piece ~ /[|]/) { # read=cached|pinned
+                } else if (piece ~ /[|]/) { # inotify=full|off
                     name = substr(piece, 1, index(piece, "="))
                     gsub(/[|]/, "\n" name, piece)
                     print piece

@@ -165,6 +165,17 @@ TEST_F(with_stop_jobs_calls_wait_as_long_as_the_session_lasts)
     assert_non_null(strstr(options.shown, "timeo=10"));
 }
 
+TEST_F(only_options_that_differ_from_their_defaults_are_shown_without_paths)
+{
+    expect_accepted(true, "quorumfs a /m -o soft,async,timeo=10,cache=64M,inotify=full,ro,log=/l");
+    assert_string_equal(options.shown, "defaults");
+    expect_accepted(true, "quorumfs a /m -o cache=1M,timeo=60,session_timeout=60,versions=off,"
+                          "name_cache,no_name_cache,mirror=/d,hard,stop_jobs");
+    assert_string_equal(
+        options.shown,
+        "stop_jobs,hard,mirror,no_name_cache,versions=off,session_timeout=60,cache=1048576");
+}
+
 TEST_F(the_generic_options_of_fstab_and_mount_are_accepted)
 {
     static const char *const lists[] = {
@@ -207,7 +218,10 @@ TEST_F(wrong_command_lines_are_refused_with_a_sentence)
     expect_refused(false, "quorumfs a /m -o mand", "flock");
     expect_refused(false, "quorumfs a /m -o timeo=soon", "timeo");
     expect_refused(false, "quorumfs a /m -o timeo=0", "timeo");
-    expect_refused(false, "quorumfs a /m -o read=fast", "read");
+    expect_refused(false, "quorumfs a /m -o read=cached", "'read' is not supported: remove it");
+    expect_refused(false, "quorumfs a /m -o inotify=on", "inotify must be full or off");
+    expect_refused(false, "quorumfs a /m -o full", "unknown mount option 'full'");
+    expect_refused(false, "quorumfs a /m -o ro=1", "unknown mount option 'ro'");
     expect_refused(false, "quorumfs a /m -o", "needs an argument");
     expect_refused(false, "quorumfs a /m -x", "-x");
     expect_refused(false, "quorumfs a", "MOUNTPOINT");
@@ -219,10 +233,14 @@ TEST_F(wrong_command_lines_are_refused_with_a_sentence)
 
 TEST(help_is_at_most_80_columns_wide)
 {
-    const char *line = mount_options_help;
+    struct buffer help = {0};
+
+    assert_int_equal(mount_options_help(&help), ERR_OK);
+    const char *line = (const char *)help.data;
     while (*line != '\0') {
         size_t len = strcspn(line, "\n");
         assert_true(len <= 80);
         line += len + 1;
     }
+    buffer_done(&help);
 }
