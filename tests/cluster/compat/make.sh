@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Implements `make compat-folder`, as root: writes levelN.tar.xz and levelN.listing.xz for the feature level of this
+# Implements `make compat-folder`, as root: writes levelN.tar.xz, levelN.snapshot and levelN.listing.xz for the feature level of this
 # build (compat.bats). The replica restarts once and is killed at the end, so that some nodes are in its store and
 # others only in its log. When a release stores something new, add an example of it here.
 set -euo pipefail
@@ -196,9 +196,10 @@ change_files
 leave_open open-in-log
 sync "$T/a"
 dump_tree extended >"$T/listing"
+ctl 1 snapshot save --with-keys - >"$name.snapshot"
 kill_replica 1
 
 xz -9e <"$T/listing" >"$name.listing.xz"
 tar -C "$T/1" -c --sparse data | xz -9e >"$name.tar.xz"
 BATS_TEST_COMPLETED=1
-echo "Wrote $name.tar.xz and its listing. Add a test to tests/cluster/compat.bats."
+echo "Wrote $name.tar.xz with its snapshot and its listing. Add a test to tests/cluster/compat.bats."
