@@ -23,7 +23,6 @@ export OLD_BIN QUORUMFS_BIN="$PWD/build/release/bin" QUORUMFS_TESTS="$PWD/build/
 tests/bats.bash tests/upgrade/rolling.bats
 tests/bats.bash -f 'previous release' tests/cluster/chores.bats
 tests/bats.bash -f 'overlapping deploys' tests/deploy/deploy.bats
-tests/bats.bash -f 'agent of 0.7.0' tests/deploy/secrets.bats
 tests/bats.bash tests/deploy/rollback_units.bats
 tests/bats.bash tests/deploy/batch_units.bats
 OTHER_QUORUMFS=$OLD_BIN/quorumfs tests/bats.bash tests/mount/recover.bats

@@ -11,7 +11,7 @@
 /* Tree. */
 #define PATH_BYTES_MAX 4096u                 /* PATH_MAX of Linux */
 #define NAME_BYTES_MAX (PATH_BYTES_MAX - 1u) /* a name that fills a path */
-/* Maximum name length for older mounts, and for ensembles below FEATURE_POSIX. */
+/* NAME_MAX of Linux, and the maximum length of a name in log entries below FEATURE_POSIX. */
 #define NAME_BYTES_OLD 255u
 /* NAME_MAX of Linux. Every mount can show a name of this length. */
 #define SHORT_NAME_BYTES_MAX 255u
@@ -279,8 +279,6 @@
 #define NAMES_KNOWN_MAX    100000u /* cached name lookups (fs/mount/nodes/names.h) */
 /* Memory for the cached nodes in the view of the past. It holds about 50,000 nodes. */
 #define VIEW_NODES_BYTES_MAX (16u * MIB)
-/* Maximum size of the cached contents of closed files. The mount option cache= can allow more. */
-#define CONTENT_CACHE_BYTES_MAX (64u * MIB)
 /* Data up to this size is sent with a lookup or an event. That costs about as much as the request that it saves. */
 #define SMALL_DATA_BYTES_MAX (4u * KIB)
 #define REFILLS_MAX          1024u /* changed names that a mount fetches again unasked (refill.h) */

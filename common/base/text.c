@@ -9,45 +9,20 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Returns the length of the UTF-8 character at `bytes`, or 0 if it is invalid, overlong or a surrogate. */
-static size_t utf8_len(const uint8_t *bytes, size_t len)
-{
-    static const struct {
-        uint8_t mask, lead;
-        size_t len;
-        uint32_t min;
-    } forms[] = {{0x80, 0x00, 1, 0},
-                 {0xE0, 0xC0, 2, 0x80},
-                 {0xF0, 0xE0, 3, 0x800},
-                 {0xF8, 0xF0, 4, 0x10000}};
+#include "common/base/utf8.h"
 
-    for (size_t f = 0; f < sizeof forms / sizeof forms[0]; f++) {
-        if ((bytes[0] & forms[f].mask) != forms[f].lead || len < forms[f].len) {
-            continue;
-        }
-        uint32_t point = bytes[0] & (uint8_t)~forms[f].mask;
-        for (size_t i = 1; i < forms[f].len; i++) {
-            if ((bytes[i] & 0xC0) != 0x80) {
-                return 0;
-            }
-            point = point << 6 | (bytes[i] & 0x3Fu);
-        }
-        bool is_surrogate = point >= 0xD800 && point <= 0xDFFF;
-        return point >= forms[f].min && point <= 0x10FFFF && !is_surrogate ? forms[f].len : 0;
-    }
-    return 0;
+/* True if the character changes the direction of the text after it (Bidi_Control in Unicode). */
+static bool changes_direction(uint32_t point)
+{
+    return point == 0x061C || point == 0x200E || point == 0x200F ||
+           (point >= 0x202A && point <= 0x202E) || (point >= 0x2066 && point <= 0x2069);
 }
 
-/* True if the character changes the direction of the text after it: U+061C, U+200E, U+200F, U+202A to U+202E, and U+2066
- * to U+2069 (Bidi_Control in Unicode). */
-static bool changes_direction(const uint8_t *at, size_t len)
+static bool needs_escape(uint32_t point)
 {
-    if (len == 2) {
-        return at[0] == 0xD8 && at[1] == 0x9C;
-    }
-    uint32_t point = len == 3 ? (at[0] & 0x0Fu) << 12 | (at[1] & 0x3Fu) << 6 | (at[2] & 0x3Fu) : 0;
-    return point == 0x200E || point == 0x200F || (point >= 0x202A && point <= 0x202E) ||
-           (point >= 0x2066 && point <= 0x2069);
+    bool is_control = point < 0x20 || (point >= 0x7F && point < 0xA0);
+
+    return is_control || point == '\\' || changes_direction(point);
 }
 
 enum err text_escape(struct buffer *out, const void *bytes, size_t len, bool blanks_too)
@@ -56,11 +31,9 @@ enum err text_escape(struct buffer *out, const void *bytes, size_t len, bool bla
     enum err err = ERR_OK;
 
     while (len > 0 && err == ERR_OK) {
-        size_t step = utf8_len(at, len);
-        bool is_control = at[0] < 0x20 || at[0] == 0x7F || at[0] == '\\' ||
-                          (step == 2 && at[0] == 0xC2 && at[1] < 0xA0) ||
-                          changes_direction(at, step);
-        if (step == 0 || is_control || (blanks_too && at[0] == ' ')) {
+        uint32_t point = 0;
+        size_t step = utf8_decode(at, len, &point);
+        if (step == 0 || needs_escape(point) || (blanks_too && point == ' ')) {
             err = buffer_printf(out, "\\x%02x", at[0]);
             step = 1;
         } else {

@@ -6,6 +6,7 @@
 #include "common/base/version.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #ifndef QUORUMFS_BUILD
 #define QUORUMFS_BUILD QUORUMFS_RELEASE
@@ -20,4 +21,14 @@ const char version_text[] = QUORUMFS_BUILD;
 void version_print(const char *program)
 {
     (void)printf("%s %s\n%s", program, version_text, QUORUMFS_LIBRARIES);
+}
+
+bool version_is_too_old(const void *version, size_t len)
+{
+    char text[32] = ""; /* The time and the commit after the release number do not matter. */
+
+    if (len != 0) {
+        memcpy(text, version, len < sizeof text ? len : sizeof text - 1);
+    }
+    return strverscmp(text, QUORUMFS_RELEASE_MIN) < 0;
 }

@@ -74,7 +74,7 @@ static enum frame_state on_cut(void *arg, const uint8_t *bytes, size_t len, stru
     if (link == link->client->link) {
         /* The pong may be waiting behind a large answer on a slow link. */
         link->client->pings.silent_since_ms = uv_now(link->client->loop);
-        /* A long answer comes whole from an older replica, and through a unix socket that may lead to another host. */
+        /* A long answer comes whole through a unix socket that may lead to another host. */
         if (state == FRAME_PARTIAL && len > SMALL_DATA_BYTES_MAX) {
             link->client->calls.piece_ms = uv_now(link->client->loop);
         }

@@ -39,7 +39,7 @@ static bool set_flags(const char *mountpoint, unsigned long flags)
     return mount(NULL, mountpoint, NULL, MS_REMOUNT | flags, NULL) == 0;
 }
 
-/* The report of the mount process. A process of an older release may leave both fields unchanged. */
+/* The report of the mount process. */
 struct running {
     bool read_only; /* the flags of the mount point do not always show this */
     char options[MOUNT_OPTIONS_BYTES + 2]; /* with a comma at each end */
@@ -77,7 +77,7 @@ static bool ask_process(const char *mountpoint, struct running *running)
 static void warn_of_unused(const struct mount_options *options, const struct running *running)
 {
     char word[MOUNT_OPTIONS_BYTES + 2];
-    if (running->options[0] == '\0' || strcmp(options->shown, "defaults") == 0) {
+    if (strcmp(options->shown, "defaults") == 0) {
         return;
     }
     for (const char *at = options->shown; *at != '\0'; at += strspn(at, ",")) {

@@ -39,11 +39,10 @@
 #define VARIABLE       "QUORUMFS_HOLDER"
 #define TRIAL_VARIABLE "QUORUMFS_TRIAL"
 #define ROOT_VARIABLE  "QUORUMFS_TRIAL_ROOT"
-/* Up to version 0.3.0, a program cannot take over if the kernel lacks resending, but passes a trial with the exit code 0.
- * So on such a kernel the variable has this value, and asks for another code. */
+/* Only for 0.11.0: on a kernel that lacks resending, its supervisor gives the variable this value, and expects this code. */
 #define TRIAL_WITHOUT_RESEND      "no-resend"
 #define TRIAL_WITHOUT_RESEND_CODE 34
-/* A trial gets this last argument. So a release that knows no trials passes by printing its version. */
+/* Only for 0.11.0: its supervisor appends this argument for a trial, and its trial drops the last argument. */
 #define TRIAL_ARGUMENT "--version"
 #define TRIAL_S_MAX    30u /* a trial that hangs is killed */
 #define FAILURES_MAX   10u /* consecutive kills after which the supervisor gives up */
@@ -99,8 +98,8 @@ int supervisor_prepare(int argc, char **argv)
     }
     const char *trial = getenv(TRIAL_VARIABLE);
     supervisor.is_trial = trial != NULL;
-    supervisor.lacks_resend = trial != NULL && strcmp(trial, TRIAL_WITHOUT_RESEND) == 0;
-    supervisor.argc = supervisor.is_trial ? argc - 1 : argc;
+    bool has_extra_argument = trial != NULL && strcmp(argv[argc - 1], TRIAL_ARGUMENT) == 0;
+    supervisor.argc = has_extra_argument ? argc - 1 : argc;
     supervisor.argv = argv;
     supervisor.dir = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
     supervisor.has_restarted = state != NULL;
@@ -124,7 +123,9 @@ bool supervisor_is_trial(void)
 
 int supervisor_trial_code(void)
 {
-    return supervisor.lacks_resend ? TRIAL_WITHOUT_RESEND_CODE : 0;
+    const char *trial = getenv(TRIAL_VARIABLE);
+    return trial != NULL && strcmp(trial, TRIAL_WITHOUT_RESEND) == 0 ? TRIAL_WITHOUT_RESEND_CODE
+                                                                     : 0;
 }
 
 const char *supervisor_trial_root(void)
@@ -279,8 +280,7 @@ static _Noreturn void exec_trial(void)
     char root[PATH_BYTES_MAX + 1];
     handover_read_root(supervisor.memory, root);
     if (argv != NULL && setenv(ROOT_VARIABLE, root, /* overwrite */ 1) == 0 &&
-        setenv(TRIAL_VARIABLE, supervisor.lacks_resend ? TRIAL_WITHOUT_RESEND : "1",
-               /* overwrite */ 1) == 0 &&
+        setenv(TRIAL_VARIABLE, "1", /* overwrite */ 1) == 0 &&
         (supervisor.dir < 0 || fchdir(supervisor.dir) == 0)) {
         memcpy(argv, supervisor.argv, (size_t)supervisor.argc * sizeof *argv);
         argv[supervisor.argc] = (char[]){TRIAL_ARGUMENT};
@@ -323,8 +323,7 @@ static bool on_signals(struct watch *watch, int *out_status)
             has_ended = has_ended || pid == watch->pid;
             *out_status = pid == watch->pid ? status : *out_status;
             if (pid == watch->trial) {
-                end_trial(watch,
-                          WIFEXITED(status) && WEXITSTATUS(status) == supervisor_trial_code());
+                end_trial(watch, WIFEXITED(status) && WEXITSTATUS(status) == 0);
             }
         }
         return has_ended;

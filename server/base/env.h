@@ -54,7 +54,7 @@ struct entry_name {
     WIRE(EntryName, entry_name, .index = (name).index, .term = (name).term, \
          .time_ns = (name).time_ns)
 
-/* `wire` is NULL in a message of an older release. */
+/* A message may lack any field, so `wire` can be NULL. */
 static inline struct entry_name entry_name_of(const Wire__EntryName *wire)
 {
     return wire != NULL ? (struct entry_name){wire->index, wire->term, wire->time_ns}

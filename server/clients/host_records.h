@@ -81,7 +81,7 @@ void host_records_note_mirror(struct replica *replica, struct client *client,
 /* Returns the worse health and the earlier time. */
 struct host_mirror host_mirror_worst(struct host_mirror a, struct host_mirror b);
 
-/* Adds to the list `all` the words of `more` that it lacks. An empty `more` counts as "?". */
+/* Adds to the list `all` the words of `more` that it lacks. */
 void host_options_add(char all[MOUNT_OPTIONS_BYTES], const char *more);
 
 /* Sends changed records to the peers, and drops old ones. Returns the time of the next call. */

@@ -68,7 +68,7 @@ static size_t add_user(const struct client *client, const struct change *change,
 ProtobufCBinaryData writer_of(const struct replica *replica, const struct client *client,
                               const struct change *change, char text[static WRITER_BYTES_MAX])
 {
-    /* Older mounts do not send their host name. */
+    /* ZooKeeper's clients send no host name. */
     const char *host = client->name.host[0] != '\0' ? client->name.host : client->origin.address;
     const char *own = client->name.program;
     ProtobufCBinaryData program = change->program;

@@ -105,7 +105,7 @@ static int64_t guess(const struct agreed_time *time, uint64_t now_ms, int64_t la
 static void log_clock_state(struct agreed_time *time, const struct raft_members *members,
                             uint64_t now_ms, bool has_agreed)
 {
-    /* Log nothing unless a majority has reported its clocks, because older releases do not report them. */
+    /* Log nothing until a majority has reported its clocks. */
     if (!has_majority(time, members, now_ms, 0, INT64_MAX)) {
         return;
     }

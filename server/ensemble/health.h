@@ -38,8 +38,7 @@ struct health_member {
     bool is_self;
     bool has[HEALTH_RISKS];
     int64_t unreachable_since_s; /* Unix time; 0 if the member is reachable */
-    /* NULL if the member has reported neither its version nor its disk space. Such a member is unreachable or runs an
-     * older release. */
+    /* NULL if the member has reported neither its version nor its disk space. Such a member is unreachable. */
     const char *version;
     uint64_t disk_bytes;
     uint64_t disk_free_bytes;

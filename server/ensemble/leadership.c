@@ -33,8 +33,6 @@
 #define CHECK_MS           1000u /* interval of the search for such a replica */
 /* Before a planned stop, a leader waits this long for its successor. */
 #define LEAVE_MS 1000u
-/* On slow disks it lingers for at most this long: an election takes three syncs, and each may wait for another one. */
-#define LINGER_MS 13000u
 
 void leadership_note_sync(struct replica *replica, uint64_t sync_us)
 {
@@ -172,52 +170,19 @@ void leadership_note_chosen(struct replica *replica, uint64_t term)
 
 /* ---- a planned stop ---- */
 
-static bool is_any_disk_slow(const struct replica *replica)
-{
-    bool is_slow = leadership_disk_is_slow(replica);
-
-    for (size_t i = 0; i < replica->peers->count; i++) {
-        is_slow = is_slow || replica->peers->peer[i].is_slow;
-    }
-    return is_slow;
-}
-
 void leadership_leave(struct replica *replica)
 {
-    struct leadership *own = &replica->leadership;
     bool leads = replica->role == RAFT_LEADER && replica->peers->count != 0;
-    bool lingers = PLANT(LEADER_LEAVES_AT_ONCE, false,
-                         leads && is_any_disk_slow(replica) &&
-                             handover_choice(replica, members_now(replica)) != 0);
 
-    own->leave_ms = replica->now_ms + (lingers ? LINGER_MS : leads ? LEAVE_MS : 0);
-    own->leave_again_ms = lingers ? replica->now_ms + LEAVE_MS : 0;
+    replica->leadership.leave_ms = replica->now_ms + (leads ? LEAVE_MS : 0);
     if (leads) {
         handover(replica, members_now(replica));
     }
 }
 
-/* The clients of this replica must attach elsewhere, which takes two syncs. Mounts below FEATURE_EARLY_LEASES renew no
- * lease meanwhile, and theirs cannot cover the election too. So the replica stays until the successor has renewed them. */
-static void linger(struct replica *replica)
-{
-    struct leadership *own = &replica->leadership;
-
-    if (replica->role == RAFT_LEADER && replica->now_ms >= own->leave_again_ms) {
-        own->leave_again_ms = replica->now_ms + LEAVE_MS;
-        handover(replica, members_now(replica));
-    } else if (replica->role != RAFT_LEADER && replica->leader != 0 &&
-               tree_applied_term(replica->tree) == replica->term) {
-        own->leave_ms = MIN(own->leave_ms, replica->now_ms + LEAVE_MS);
-    }
-}
-
 bool leadership_may_stop(const struct replica *replica)
 {
-    const struct leadership *own = &replica->leadership;
-
-    return replica->now_ms >= own->leave_ms ||
-           (own->leave_again_ms == 0 && replica->role != RAFT_LEADER);
+    return replica->now_ms >= replica->leadership.leave_ms || replica->role != RAFT_LEADER;
 }
 
 void leadership_iteration(struct replica *replica)
@@ -225,10 +190,6 @@ void leadership_iteration(struct replica *replica)
     struct leadership *own = &replica->leadership;
     struct raft_status raft;
 
-    if (own->leave_again_ms != 0) {
-        linger(replica);
-        return;
-    }
     if (replica->role != RAFT_LEADER) {
         return;
     }

@@ -29,7 +29,7 @@ enum zk_publish reconfig_own_wish(const struct replica *replica);
 void reconfig_iteration(struct replica *replica);
 
 /* On the leader: gives the text a new version, although the members stay the same. This fires the watches on the text,
- * as each reconfig does in ZooKeeper. Does nothing below FEATURE_RECONFIGS. Fails like replica_propose_op. */
+ * as each reconfig does in ZooKeeper. Fails like replica_propose_op. */
 enum err reconfig_renew(const struct replica *replica);
 
 /* On the leader: true if the text in the tree matches the current members. *out_version is the version of that

@@ -54,8 +54,7 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
 struct validity reports_certificates(const struct replica *replica);
 /* Returns the peer's reachability as this replica sees it. */
 struct absence reports_absence(const struct replica *replica, const struct peer *peer);
-/* Returns the leader's view of a member. Only `id` is set if there is no leader, or if the leader runs an older release
- * that sends no reports. */
+/* Returns the leader's view of a member. Only `id` is set if there is no leader, or if it has not reported yet. */
 struct progress reports_progress(const struct replica *replica, uint64_t id);
 /* True if the leader's log holds an entry that is some seconds old and that no majority has saved yet. */
 bool reports_commits_hang(const struct replica *replica);

@@ -25,14 +25,13 @@
 
 /* ---- addresses ---- */
 
-/* True if a replica is running on the data directory and listens on this port. A replica of an older release does not
- * record its ports. Such a replica is assumed to listen on every port. */
+/* True if a replica is running on the data directory and listens on this port. */
 static bool has_port(const struct identity_found *found, uint16_t port)
 {
     char text[16];
 
     (void)snprintf(text, sizeof(text), " %u ", (unsigned)port);
-    return found->is_used && (found->ports[0] == '\0' || strstr(found->ports, text) != NULL);
+    return found->is_used && strstr(found->ports, text) != NULL;
 }
 
 static enum err try_tcp(const struct config_address *address, const struct identity_found *found,

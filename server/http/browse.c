@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/text.h"
+#include "common/base/utf8.h"
 #include "server/base/state.h"
 #include "server/http/answer.h"
 #include "server/http/public_log.h"
@@ -118,21 +119,6 @@ static void put_children(struct tree *tree, const struct tree_address *at, uint6
 
 /* ---- data ---- */
 
-/* Returns `len`, minus the bytes of an incomplete UTF-8 character at the end. */
-static size_t whole_characters(const uint8_t *data, size_t len)
-{
-    size_t tail = 1; /* bytes of the last character */
-
-    while (tail < 4 && tail < len && (data[len - tail] & 0xC0) == 0x80) {
-        tail++;
-    }
-    uint8_t first = len != 0 ? data[len - tail] : 0;
-    size_t needed =
-        /* length of the UTF-8 character */
-        1u + (first >= 0xC0) + (first >= 0xE0) + (first >= 0xF0);
-    return needed > tail ? len - tail : len;
-}
-
 /* Sets `data` to the first DATA_SHOWN bytes, or to null if they are not UTF-8. Also sets `bytes` and `shown_bytes`. Fails
  * like tree_read, and then sets nothing. */
 static enum err put_data(struct tree *tree, const struct tree_address *at, json_t *to)
@@ -140,10 +126,11 @@ static enum err put_data(struct tree *tree, const struct tree_address *at, json_
     const struct tree_identity who = anonymous();
     struct buffer data = {0};
     struct node_attr attr;
-    enum err err = tree_try_read(tree, at, &who, 0, DATA_SHOWN, &attr, &data);
+    /* One more byte tells whether the last character is complete. */
+    enum err err = tree_try_read(tree, at, &who, 0, DATA_SHOWN + 1, &attr, &data);
 
     if (err == ERR_OK) {
-        size_t len = data.len < attr.data_bytes ? whole_characters(data.data, data.len) : data.len;
+        size_t len = utf8_fit(data.data, data.len, DATA_SHOWN);
         json_t *text = json_stringn(data.data != NULL ? (const char *)data.data : "", len);
         (void)json_object_update_new(to, json_pack("{s:o?, s:I, s:I}", "data", text, "bytes",
                                                    (json_int_t)attr.data_bytes, "shown_bytes",

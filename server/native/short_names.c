@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Shortens the names that are too long for a client. This is the last output filter for all native clients. A mount's
- * limit comes from its kernel, and older programs accept only 255 bytes. The client can use the short names
+ * limit comes from its kernel. The client can use the short names
  * (tree_short_name) in its requests.
  */
 #include <stdlib.h>

@@ -28,7 +28,7 @@ for number in range(5000):
     for _ in range(random.randint(1, 3)):
         at = random.randint(0, len(text))
         text = text[:at] + random.choice(PIECES) + text[at + random.randint(0, 2):]
-    with open(f'{sys.argv[1]}/{number}', 'w', encoding=random.choice(['utf-8', 'utf-8-sig', 'utf-16', 'utf-16-be'])) as file:
+    with open(f'{sys.argv[1]}/{number}', 'w', encoding=random.choice(['utf-8', 'utf-8-sig'])) as file:
         file.write(random.choice([text, text.upper()]) + random.choice(['', '\n', ' \r\n']))
     if is_valid(text.strip()):
         print(text.strip())

@@ -5,6 +5,7 @@
 
 load ../lib/cluster
 load ../lib/herd
+load ../lib/netns
 
 config() { ctl 1 sync >/dev/null && ctl 1 get /zookeeper/config; }
 names() { config >"$T/config" && grep -q ^server "$T/config" && [ "$(grep -c ';' "$T/config")" = "$1" ]; }
@@ -48,15 +49,15 @@ restart_with()
 }
 
 @test "an upgraded ensemble names the addresses until a member says no" {
-    SETTINGS='feature_level = 15' start_ensemble 2
-    zk_connect 1
-    wait_for 20 names 2
-    restart_with 1 feature_level
-    restart_with 2 feature_level
-    wait_for 20 has_level 1 16
+    HOSTS=1 netns_configs 3
+    tar -C "$T" -xf "$BATS_TEST_DIRNAME/compat/level4-three.tar.xz"
+    # shellcheck disable=SC2034 # start_replica uses it
+    PREFIX=in_netns
+    start_netns_replicas
+    wait_for 20 names 3
     restart_replica "$(leader)" # A new leader checks the text at once.
     ctl 1 create /a
-    names 2
-    restart_with 2 zk_publish_addresses false
+    names 3
+    restart_with 1 zk_publish_addresses false
     wait_for 20 names 0
 }

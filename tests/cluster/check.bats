@@ -72,7 +72,7 @@ undo_damage() { rm -rf "$data" && cp -a "$T/good" "$data"; }
     both_refuse "belongs to replica 1, not to 2" "$T/bad"
     mv "$T/1/data" "$T/1/data # tree"
     both_refuse "holds no replica, but \"data # tree\" beside it does"
-    with data "$T/1/data # tree"
+    with data "'$T/1/data # tree'"
     check "$T/bad"
 }
 
@@ -165,9 +165,6 @@ both_refuse_tree()
     echo nonsense >"$data/store/CURRENT"
     both_refuse "cannot open the data directory"
     undo_damage
-    configure 1 feature_level 1
-    both_refuse_tree "a newer quorumd is needed"
-    configure 1 feature_level
     start_replica 1
     ctl 1 --timeout 20 create /later x
     stop_replica 1

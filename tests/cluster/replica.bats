@@ -70,11 +70,11 @@ load ../lib/cluster
 # bats file_tags=large
 
 @test "quorumctl: a change with an unknown outcome fails with TIMEOUT" {
-    SETTINGS='feature_level = 11' start_ensemble 1 # at this level, rm -r sends one request per node
+    start_ensemble 1
     ctl 1 create -p /d/marker
     # The proxy freezes the replica just before the removal of this node reaches it.
     fails 1 '*(TIMEOUT)*' python3 "$BATS_TEST_DIRNAME/../lib/hold_request.py" "$T/proxy" "$T/1/sock" marker \
-        "kill -STOP ${PIDS[1]}" quorumctl --server "unix:$T/proxy" --timeout 3 rm -r /d
+        "kill -STOP ${PIDS[1]}" quorumctl --server "unix:$T/proxy" --timeout 3 rm /d/marker
 }
 
 @test "quorumd: exits with status 1 at the first failed disk write" {

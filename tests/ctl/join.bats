@@ -13,14 +13,13 @@ q() { on_host "$1" quorumctl "${@:2}" 3>&- 8>&-; }
 join_web() { q 1 key add web | q 2 join --key - "$@"; }
 files_of() { on_host "$1" grep -r '' $ETC; }
 
-# start [SETTING]
 start()
 {
     for i in 1 2 3; do
         on_host "$i" rm -r /run/systemd
     done
     q 1 setup host1 >/dev/null
-    on_host 1 sed -i -e s/127.0.0.1/0.0.0.0/ -e "1i ${1-#}" $ETC/quorumd.conf
+    on_host 1 sed -i -e s/127.0.0.1/0.0.0.0/ $ETC/quorumd.conf
     on_host 1 systemctl --no-block enable --now quorumd
     wait_for 20 q 1 key ls
 }
@@ -45,16 +44,9 @@ start()
 
 # bats file_tags=large
 
-@test "a new mount file limits open files from feature level 23 on, and join accepts any other limit" {
+@test "a new mount file limits open files, and join accepts any other limit" {
     local needed=key=$ETC/host.key,stop_jobs,session_timeout=60
-    start 'feature_level = 22'
-    fails 0 '*warning*level 22*add publish_after=300*mounts/q*' join_web host1 /srv/q
-    on_host 2 grep -x "OPTIONS=$needed" $ETC/mounts/q
-    on_host 1 sed -i /^feature_level/d $ETC/quorumd.conf
-    on_host 1 sh -c 'kill $(pidof quorumd)'
-    wait_for 20 not on_host 1 pidof quorumd
-    on_host 1 systemctl --no-block enable --now quorumd
-    wait_for 20 on_host 1 sh -c 'quorumctl status | grep "^feature level *23 "'
+    start
     q 1 key add narrow --read-only | q 3 join --key - host1 /srv/q
     on_host 3 grep -x "OPTIONS=$needed,publish_after=300" $ETC/mounts/q
     on_host 3 grep '^options .*publish_after=300' /srv/q/.quorumfs/status

@@ -151,6 +151,7 @@ note_ensemble()
     note key:replace replace spare
     note key:ls ls
     note_hosts
+    note hosts:upgrade --check-upgrade
     note session ls
     note top -n 1 -d 0.1
     note key:rm rm online

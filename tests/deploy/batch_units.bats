@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # commands for other shells
 #
-# deploy --batch with real systemd units on four hosts. Machines 1 to 3 also have the replicas. With an OLD_BIN of 0.8.0 or later,
+# deploy --batch with real systemd units on four hosts. Machines 1 to 3 also have the replicas. With OLD_BIN,
 # the host of the second batch has that agent. Each test goes on where the previous one has ended.
 #
 # bats file_tags=large
@@ -61,7 +61,7 @@ SCRIPT
     done
     q rollout wait -w 60 -n 4 /config/app
     read -r FIRST SECOND THIRD _ < <(q --json deploy -n --batch 1 /srv/app /config/app | jq -r '.hosts | sort_by(.batch)[].host[1:]' | xargs)
-    if [ -n "${OLD_BIN:-}" ] && ! "$OLD_BIN/quorumctl" --version | grep ' 0\.[0-7]\.'; then
+    if [ -n "${OLD_BIN:-}" ]; then
         at "$SECOND" sh -ec 'cat >/srv/quorumctl; chmod 755 /srv/quorumctl
             systemctl cat quorumfs-watch@app | sed "/^ExecStart=/s,[a-z/]*quorumctl,/srv/quorumctl," >/srv/unit
             mv /srv/unit /etc/systemd/system/quorumfs-watch@app.service; systemctl daemon-reload; systemctl restart quorumfs-watch@app

@@ -24,7 +24,7 @@ def deploy(status):
     """Returns the secrets, and the output of the deploy."""
     secrets = {name: ''.join(random.choices(PIECES, k=random.randrange(12))) for name in NAMES}
     text = json.dumps(random.choice([secrets, {'web*': secrets}]), ensure_ascii=random.random() < 0.5, indent=random.choice([None, 2]))
-    job = ctl('deploy', '--secrets', '-', FOLDER / 'new', '/config/app', given=text.encode(random.choice(['utf-8', 'utf-8-sig', 'utf-16'])))
+    job = ctl('deploy', '--secrets', '-', FOLDER / 'new', '/config/app', given=text.encode(random.choice(['utf-8', 'utf-8-sig'])))
     assert job.returncode == status, job.stdout
     return {name: value.encode() for name, value in secrets.items()}, job.stdout
 

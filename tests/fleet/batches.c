@@ -7,7 +7,7 @@
 #include "tests/fleet/world.h"
 
 #define HOSTS_MIN 6u
-/* An agent of 0.8.0 acts on its last report, which is as old as a probe. */
+/* An agent acts on the verdict of its last probe. */
 #define VERDICT_MS SECONDS(5)
 
 /* ---- the rules ---- */
@@ -48,14 +48,13 @@ static bool was_serving(const struct host *host)
            host->sick_ms + VERDICT_MS < host->fetched_ms && back_ms < host->settled_ms;
 }
 
-/* True if the host repeats a version that it has refused at its boot. Only an agent of 0.8.0 may restart a healthy service twice. */
+/* True if the host repeats a version that it has refused at its boot. */
 static bool is_boot_try(const struct host *host)
 {
     const struct agent *agent = &host->agent;
 
     return !agent->host.has_adopted &&
-           agent->round.version.content == agent->host.refused_content &&
-           (!host->has_caught_up || host->obeys_replicas);
+           agent->round.version.content == agent->host.refused_content && !host->has_caught_up;
 }
 
 static bool counts(const struct host *host)
@@ -73,9 +72,9 @@ void batches_check_restart(struct host *host)
     if (world.batch == 0 || job == NULL || world.was_edited) {
         return;
     }
-    /* An agent older than 0.8.0 does not say that it is busy. The host's own rollback restarts a failed service. */
-    host->is_counted = !host->is_old && !is_added(job, host) && !is_boot_try(host) &&
-                       agent->state == AGENT_RELOADING;
+    /* The host's own rollback restarts a failed service. */
+    host->is_counted =
+        !is_added(job, host) && !is_boot_try(host) && agent->state == AGENT_RELOADING;
     if (agent->host.before == VERDICT_HEALTHY) {
         host->has_caught_up = true;
     }
@@ -230,8 +229,6 @@ static bool only_an_unhealthy_host_leaves_its_version(void)
     const struct version *version = host->loaded;
     size_t moved = count_hosts_on(version);
 
-    host->obeys_replicas = !one_in(3);
-    host->agent.host.is_held = !host->obeys_replicas;
     host->sick_until_ms = world.now_ms + SECONDS(15);
     run_for(SECONDS(90));
     return host->loaded == world.versions && count_hosts_on(version) == moved - 1;
@@ -239,9 +236,6 @@ static bool only_an_unhealthy_host_leaves_its_version(void)
 
 static bool held_hosts_refuse_a_pinned_version_that_crashes_and_still_go_on_in_batches(void)
 {
-    for (size_t i = 0; i < world.host_count; i++) {
-        world.hosts[i].obeys_replicas = false;
-    }
     const struct version *version = leave_host_ahead()->loaded;
     size_t moved = count_hosts_on(version);
 
@@ -260,7 +254,6 @@ static bool a_held_host_outlasts_a_stop_and_a_slow_boot_but_a_new_one_is_pinned(
     host->is_stopped = true;
     run_for(SECONDS(20));
     host->is_stopped = false;
-    host->obeys_replicas = false;
     host_stop(host, /* is_clean */ one_in(2), world.now_ms + dice(TICK_MS, SECONDS(20)));
     host->sick_until_ms = host->wake_ms + SECONDS(9);
     run_for(SECONDS(60));
@@ -323,7 +316,6 @@ static bool a_host_that_boots_into_its_batch_tries_a_bad_version_once(void)
     struct job *job = job_start(policy, NULL, version, ALL_PATHS);
 
     world.recovery_ms = one_in(2) ? 0 : world.restart_ms + SECONDS(15);
-    host->obeys_replicas = false;
     while (host->fetched != job->versions[0] && job->state <= JOB_RUNNING) {
         run_for(TICK_MS);
     }
@@ -437,9 +429,6 @@ void batches_run_scenario(uint64_t number, size_t host_count)
     const struct scenario *scenario = &scenarios[number % (sizeof scenarios / sizeof scenarios[0])];
 
     world_open(MAX(host_count, HOSTS_MIN), /* path_count */ 1);
-    for (size_t i = 0; i < world.host_count; i++) {
-        world.hosts[i].is_old = false;
-    }
     world.restart_ms = SECONDS(one_in(3) ? 40 : 8);
     expect(scenario->holds(), scenario->name);
 }

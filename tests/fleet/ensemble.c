@@ -3,7 +3,6 @@
  * The real tree, with a model of the leader around it: sessions time out, and hosts hear of changes.
  */
 #include "common/base/version.h"
-#include "common/wire/wire_level.h"
 #include "server/tree/rollout/rollout.h"
 #include "tests/lib/kv_memory.h"
 #include "tests/lib/messages.h"
@@ -151,9 +150,6 @@ enum err ensemble_apply(struct link *link, Wire__Op *op)
     if (link->session == 0) {
         open_session(link);
     }
-    if (world.feature_level < FEATURE_LEVEL_MAX) {
-        CHECK(wire_downgrade(&op->base, world.feature_level) == ERR_OK);
-    }
     link->sequence++;
     return apply_command(WIRE(Command, command, .session = link->session, .epoch = link->epoch,
                               .sequence = link->sequence,
@@ -241,7 +237,7 @@ void ensemble_open(void)
     ensemble.tree = tree_new(&kv);
     CHECK(ensemble.tree != NULL);
     apply_as_leader(OP(FEATURE_LEVEL, feature_level,
-                       WIRE(FeatureLevelOp, feature_level_op, .level = world.feature_level)));
+                       WIRE(FeatureLevelOp, feature_level_op, .level = FEATURE_LEVEL_MAX)));
     create(TOP, WIRE__KIND__KIND_DIR);
     CHECK(ensemble_apply(NULL, OP(HISTORY, history,
                                   WIRE(HistoryOp, history_op, .at = AT(TOP),

@@ -59,8 +59,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (fixture == NULL) {
         logging_set_level(LOG_LEVEL_NONE);
-        (void)replica_fixture_begin(&fixture,
-                                    (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
+        (void)replica_fixture_begin(&fixture, (struct replica_settings){0});
     }
     check_file(the_fixture->replica, data, size);
     if (frame_begin(&framed, &start) == ERR_OK && buffer_append(&framed, data, size) == ERR_OK &&

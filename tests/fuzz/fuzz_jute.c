@@ -32,7 +32,7 @@ static void open_session(struct client_conn *conn)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const struct replica_settings settings = {.feature_level = FEATURE_LEVEL_MAX};
+    static const struct replica_settings settings = {0};
 
     if (fixture == NULL) {
         CHECK(replica_fixture_begin(&fixture, settings) == 0);

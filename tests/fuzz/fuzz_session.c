@@ -73,7 +73,6 @@ static void take_packets(struct replica_fixture *fixture, struct client_conn *co
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const struct replica_settings settings = {
-        .feature_level = FEATURE_LEVEL_MAX,
         .zookeeper = {.connections_max = 1, .words = "*"},
     };
     static const struct client_origin origin = {.uid = 65534, .address = "127.0.0.1:1"};

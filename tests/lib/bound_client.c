@@ -145,7 +145,7 @@ struct node_attr bound_attr(const char *path)
     return attr;
 }
 
-REPLICA_SETUP(setup_replica, .feature_level = FEATURE_LEVEL_MAX, .file_bytes_max = FILE_BYTES_LIMIT)
+REPLICA_SETUP(setup_replica, .file_bytes_max = FILE_BYTES_LIMIT)
 
 static int begin(void **state, bool read_only)
 {

@@ -94,8 +94,8 @@ static void send_welcome(struct fake_replica *fake)
     Wire__Welcome *welcome =
         WIRE(Welcome, welcome, .version = 1, .ensemble = wire_bytes(ensemble, sizeof ensemble),
              .replica = 1, .leader = fake->leader, .file_bytes_max = FILE_BYTES_MAX,
-             .watches = !fake->old, .changes_from = fake->changes_from,
-             .feature_level = fake->old ? 0 : FEATURE_LEVEL_MAX - fake->levels_behind);
+             .changes_from = fake->changes_from,
+             .feature_level = FEATURE_LEVEL_MAX - fake->levels_behind);
     fake_send(fake, TO_CLIENT(WELCOME, welcome, welcome));
 }
 

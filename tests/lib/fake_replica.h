@@ -33,8 +33,7 @@ struct fake_replica {
     bool answering;         /* answers requests with OK */
     bool ignores_opens;     /* does not answer OpenSession */
     bool confirming;        /* pongs confirm their ping */
-    bool old;               /* knows neither watches nor feature level 7 */
-    uint32_t levels_behind; /* unless `old`, it reports FEATURE_LEVEL_MAX minus this */
+    uint32_t levels_behind; /* it reports FEATURE_LEVEL_MAX minus this */
     uint64_t leader;
     uint8_t ensemble;  /* every byte of the ensemble's id */
     int32_t hello_err; /* if not 0, this error is sent instead of the Welcome */

@@ -12,6 +12,7 @@
 
 #include "common/base/clock.h"
 #include "fs/client/watch.h"
+#include "fs/mount/base/option_table.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/modules.h"
@@ -37,8 +38,7 @@ int mount_setup_empty(void **state)
     static char root_path[] = "/";
     env.options.mountpoint = mountpoint;
     env.options.subtree = root_path;
-    env.options.timeo_ms = 10000;
-    env.options.cache_bytes = CONTENT_CACHE_BYTES_MAX;
+    option_table_preset(&env.options);
     env.status = (struct client_status){.leader = 1, .replica = 1, .is_attached = true};
     assert_int_equal(uv_loop_init(&env.loop), 0);
     mount->options = &env.options;

@@ -83,7 +83,6 @@ struct replica_fixture {
 struct replica_settings {
     bool leaving;   /* one of two voters, being removed: it neither leads nor serves */
     bool recovered; /* after leaving, it was recovered as an ensemble of one */
-    uint32_t feature_level;
     uint64_t file_bytes_max;
     uint32_t reap_ms;
     struct zk_options zookeeper;
@@ -92,7 +91,7 @@ struct replica_settings {
 /* The fixture of the running test. */
 extern struct replica_fixture *the_fixture;
 
-/* Founds and starts the replica, which then leads and serves at its feature level. *state is the fixture. */
+/* Founds and starts the replica, which then leads and serves at the newest feature level. *state is the fixture. */
 int replica_fixture_begin(void **state, struct replica_settings settings);
 int replica_fixture_teardown(void **state);
 
@@ -103,7 +102,7 @@ int replica_fixture_teardown(void **state);
         return replica_fixture_begin(state, (struct replica_settings){__VA_ARGS__}); \
     }
 
-/* Gives each TEST_F of the file a replica with these settings. */
+/* Gives each TEST_F of the file a replica with these settings, or with the defaults for 0. */
 #define REPLICA_FIXTURE(...)                  \
     REPLICA_SETUP(replica_setup, __VA_ARGS__) \
     FIXTURE(struct replica_fixture, replica_setup, replica_fixture_teardown)

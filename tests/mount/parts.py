@@ -312,22 +312,6 @@ def missed(world):
     plain.expect({'a itself': 'C', 'b itself': 'M'})
 
 
-def old_level(world):
-    world.near.unmount()
-    replica = world.replicas[0]
-    replica.end()
-    subprocess.run(['rm', '-r', f'{T}/disk/1'], check=True)
-    write(f'{T}/1/conf', b'feature_level = 22\n' + read(f'{T}/1/conf'))
-    world.heal()
-    world.near.mount()
-    watchers, host = watch(world), world.host('writer', 1, TIMED)
-    fd, = begin(world, host, 'f')
-    expect(watchers, f='NMC')
-    os.close(fd)
-    sync(host.root)
-    expect(watchers)
-
-
 def follower(world):
     watch(world)
     host, reader = world.host('writer', 1, TIMED), world.hosts['plain']

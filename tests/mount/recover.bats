@@ -87,16 +87,6 @@ PYTHON
     exec 7<&-
 }
 
-@test "before Linux 6.9 a mount does not switch to a program that could not take over" {
-    cp "$QUORUMFS_BIN/quorumfs" "$T/quorumfs"
-    QUORUMFS_KERNEL=6.1 PROGRAM=$T/quorumfs mount_with c "$(servers)"
-    cp /bin/true "$T/old" # passes its trial as version 0.3.0 does
-    mv "$T/old" "$T/quorumfs"
-    kill -HUP "${HOLDERS[c]}"
-    wait_for 10 grep -q event=reload_postponed "$T/c.log"
-    echo x >"$T/c/f"
-}
-
 @test "--reload finds the mounts of a replaced program, and says if one needs a restart" {
     cp "$QUORUMFS_BIN/quorumfs" "$T/quorumfs"
     PROGRAM=$T/quorumfs mount_with c "$(servers)"
@@ -105,7 +95,7 @@ PYTHON
     prints '' "$T/quorumfs" --reload
     wait_for 20 grep -q event=renewed "$T/c.log"
     run ! grep event=signal "$T/a.log"
-    # The holder of version 0.3.0 on an old kernel has no FUSE device, and ignores the signal.
+    # A holder that has not mounted yet has no FUSE device, and ignores the signal.
     cp /bin/sleep "$T/quorumfs-holder"
     in_background nohup "$T/quorumfs-holder" 1000
     wait_for 10 grep -qx quorumfs-holder "/proc/$!/comm"

@@ -48,7 +48,7 @@ check()
     quorumctl rm /stopped
 }
 printf '  SERVERS = %s \r\nMOUNTPOINT = "/mnt/q/"\r\n#MOUNTPOINT=/mnt/other\r\n' "$SOCKET" | check
-printf 'MOUNTPOINT=/mnt/\\\nq\nSERVERS=%s\nOPTIONS=' "$SOCKET" | iconv -t UTF-16 | check
+printf 'MOUNTPOINT=/mnt/\\\nq\nSERVERS=%s\nOPTIONS=' "$SOCKET" | check
 
 : "a service that names only quorumfs@q has the tree while it stops"
 systemd-run --unit saver --remain-after-exit -p Type=oneshot -p Requires=quorumfs@q.service -p After=quorumfs@q.service \

@@ -114,10 +114,8 @@ struct sim_scene {
     uint64_t leaders;                /* how many terms had a leader before the scene */
     uint64_t leaders_max;            /* how many more may have one */
     bool leases_may_end;
-    bool
-        has_old_clients; /* like mounts of feature level 14, they renew no lease while they attach */
-    bool loses_entries;  /* no entry or command reaches another replica */
-    bool sends_once;     /* nothing is lost, so no entry may cross a slow link twice */
+    bool loses_entries;      /* no entry or command reaches another replica */
+    bool sends_once;         /* nothing is lost, so no entry may cross a slow link twice */
     struct sim_node *victim; /* the node that the scene is about, or NULL */
     uint64_t doomed_session; /* the session of client 0, if that client is not healthy */
     unsigned step;           /* how far the script has come */
@@ -166,7 +164,6 @@ struct sim {
     struct sim_client client[SIM_CLIENTS];
     struct client_conn *conns;
     struct sim_model *model;
-    uint64_t level_zxid; /* the entry that enabled FEATURE_ZOOKEEPER, or UINT64_MAX */
     uint64_t unready_us; /* when a leader was last seen that had not applied its first entry */
     struct sim_known known;
     uint64_t operations; /* see sim_totals */

@@ -408,8 +408,7 @@ static void begin_write(struct sim_client *client)
                    !is_under_way(client, SIM_WRITE_UNLOCK)) {
             begin(client, SIM_WRITE_LOCK, ++client->values);
         }
-    } else if (dice < 76 && client->sim->level_zxid != UINT64_MAX) {
-        /* These operations need the new feature level. All replicas know that level, so later entries can use it. */
+    } else if (dice < 76) {
         if (dice < 70) {
             sim_lock_begin(client);
         } else if (dice < 72) {
@@ -417,12 +416,12 @@ static void begin_write(struct sim_client *client)
         } else {
             begin_ephemeral(client);
         }
-    } else if (dice < 80 && client->sim->level_zxid != UINT64_MAX) {
+    } else if (dice < 80) {
         begin(client, sim_random(client->sim, 2) == 0 ? SIM_WRITE_KEY : SIM_WRITE_OUTSIDE,
               ++client->values);
-    } else if (dice < 84 && client->sim->level_zxid != UINT64_MAX) {
+    } else if (dice < 84) {
         sim_history_begin(client);
-    } else if (dice < 90 && client->sim->level_zxid != UINT64_MAX) {
+    } else if (dice < 90) {
         sim_rare_begin(client);
     } else {
         begin(client, SIM_WRITE_CREATE, ++client->values);
@@ -471,9 +470,6 @@ static void write_answered(struct sim_client *client, struct sim_write *write,
         return; /* The connection closes next. */
     }
     write->sequence = 0;
-    if (err == ERR_UNSUPPORTED && answer->zxid < client->sim->level_zxid) {
-        return; /* Some replicas have not yet reported support for the feature level. */
-    }
     if (err == ERR_DISK_LOW) {
         refused(client);
         return;

@@ -489,9 +489,6 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
     case WIRE__OP__BODY_SESSION_CLOSE:
         return session_close(sim, index, op->session_close);
     case WIRE__OP__BODY_FEATURE_LEVEL:
-        if (op->feature_level->level >= FEATURE_ZOOKEEPER && sim->level_zxid == UINT64_MAX) {
-            sim->level_zxid = index;
-        }
         return ERR_OK;
     case WIRE__OP__BODY_KEY:
         return sim_keys_change(model->keys, index, op->key);
@@ -599,7 +596,6 @@ void sim_model_cut(struct sim *sim, uint64_t count)
 {
     struct sim_model *whole = sim->model;
     sim->model = sim_model_new();
-    sim->level_zxid = UINT64_MAX;
     for (uint64_t index = 1; index <= count; index++) {
         apply(sim, whole->outcomes[index].entry);
     }

@@ -118,7 +118,6 @@ static void begin_restart(struct sim *sim)
         sim->node[i].slow_sync_us = 2 * SIM_SECOND_US;
     }
     sim->scene.leaders_max = 1;
-    sim->scene.has_old_clients = true;
     sim->scene.step_us = sim->now_us + 5 * SIM_SECOND_US + sim_random(sim, 2 * SIM_SECOND_US);
 }
 

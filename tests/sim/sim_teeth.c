@@ -120,8 +120,6 @@ static const struct tooth teeth[PLANT_COUNT] = {
     [PLANT_LEASE_AFTER_ATTACH] = {"lease-after-attach",
                                   "the lease of a moved client waits for the log"},
     [PLANT_VOTE_ALL_SLOTS] = {"vote-all-slots", "a vote overwrites all copies of the last one"},
-    [PLANT_LEADER_LEAVES_AT_ONCE] = {"leader-leaves-at-once",
-                                     "a leader stops before a slow election has ended"},
     [PLANT_RETENTION_ENDS_EARLY] = {"retention-ends-early",
                                     "entries are retained only during a snapshot"},
     [PLANT_RETENTION_STAYS] = {"retention-stays", "entries stay retained for a silent follower"},

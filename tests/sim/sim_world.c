@@ -626,7 +626,6 @@ static struct sim *sim_begin(uint64_t seed, enum plant plant, bool trace)
     CHECK(sim->known.acked != NULL && sim->known.digests != NULL && sim->known.leaders != NULL &&
           sim->known.votes != NULL);
     sim->model = sim_model_new();
-    sim->level_zxid = UINT64_MAX;
     if (!sim_scene_draw(sim)) {
         draw_faults(sim);
     }

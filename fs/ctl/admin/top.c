@@ -67,7 +67,7 @@ struct top {
 
 static double value_of(const struct load *load, enum order order)
 {
-    /* An older replica counts no nodes, and a change such as a lock has none. */
+    /* A change such as a lock has no nodes. */
     double total = MAX(load->changes, load->nodes) + load->bytes / BYTES_PER_NODE + load->reads;
     const double values[ORDERS] = {total,
                                    load->changes,

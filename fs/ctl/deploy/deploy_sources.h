@@ -38,7 +38,6 @@ struct sources {
     bool is_invalid; /* every host refuses the new version */
     bool
         is_incomplete; /* a file could not be read, so the values or the templates are not all known */
-    bool has_heading; /* a new template chooses its delimiters */
 };
 
 /* Returns the path of a row below that of the deploy, in `out`, or NULL if it is not there. */

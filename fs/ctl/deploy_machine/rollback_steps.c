@@ -100,12 +100,12 @@ static bool is_silent(const struct rollback_steps *steps, const struct fleet_hos
 }
 
 /* The last report of a host that is restarting with the change names the previous version too. So only a result that has
- * come after the first step counts. An older agent shows that it is busy only by the reason in its output. */
+ * come after the first step counts. */
 static bool is_not_back(const struct rollback_steps *steps, const struct fleet_host *host)
 {
     const Wire__HostReport *report = host->report;
     bool is_fresh = report->zxid >= steps->base_zxid && report->sent_zxid > steps->first_zxid &&
-                    !report->is_busy && !fleet_says_why_it_waits(report);
+                    !report->is_busy;
 
     return !is_kept(steps, host) &&
            (host->has_read_change || !PLANT(STALE_REPORT_ENDS_STEP, true, is_fresh));

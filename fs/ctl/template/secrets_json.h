@@ -8,7 +8,7 @@
  *                                                                  [db*]
  *                                                                  port = '5432'
  *
- * A value is escaped only if no other line can hold it, because older agents refuse that.
+ * A value is escaped only if no other line can hold it, so that the stored file stays readable.
  */
 #pragma once
 

@@ -62,7 +62,6 @@ static void history_answered(struct task *task, enum err err, const Wire__Answer
 static void path_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct view_task *view = view_of(task);
-    /* An old replica that does not support HistoryRead never sets `histories`. */
     if (err == ERR_STALE || (err == ERR_OK && (!answer->histories || answer->name.len == 0))) {
         err = ERR_NO_HISTORY;
     }

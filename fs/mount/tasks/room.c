@@ -17,7 +17,7 @@ static uint64_t bytes_needed(const struct handle *handle, uint64_t end)
 
 void room_take(struct mount *mount, const Wire__Answer *answer)
 {
-    /* Older replicas do not tell the room. */
+    /* A replica that cannot measure its disk sends no size. */
     mount->tasks->room_bytes = answer->disk_bytes_total != 0 ? answer->disk_bytes_free : UINT64_MAX;
     mount->tasks->room_ms = uv_now(mount->loop);
 }

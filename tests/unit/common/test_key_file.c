@@ -73,12 +73,18 @@ TEST_F(a_key_is_the_same_however_people_save_its_file)
         "\n  Secret : \"" SECRET "\"  # of web1\n\tNAME = 'web1' ; the host\n\n",
         "; copied\nname =\xC2\xA0web1 \nsecret =   " SECRET "   \n",
     };
-    static const uint16_t utf16[] = u"\uFEFFname = web1\r\nsecret = " SECRET "\r\n";
 
     for (size_t i = 0; i < COUNT(texts); i++) {
         expect_key(texts[i], strlen(texts[i]));
     }
-    expect_key(utf16, sizeof(utf16) - sizeof(utf16[0]));
+}
+
+TEST_F(a_key_in_utf16_is_refused_with_the_command_that_converts_it)
+{
+    static const uint16_t utf16[] = u"\uFEFFname = web1\r\nsecret = " SECRET "\r\n";
+
+    test_file_write(temp_path("key"), utf16, sizeof(utf16) - sizeof(utf16[0]));
+    assert_non_null(strstr(error_of_path(temp_path("key")), "iconv -f UTF-16 -t UTF-8"));
 }
 
 #define NO_KEY_FILE ": this is not a key file: create one with quorumctl key add"

@@ -11,21 +11,26 @@
 /* Above every field number and enum value of wire.proto. */
 #define NUMBER_MAX 100u
 
-#define LEVEL_RELEASED 22u /* the level of the last release */
+#define LEVEL_RELEASED 23u /* the level of the last release */
+/* The fields and enum values of requests that have no row. A new one needs a row; this number rises only with the floor. */
+#define KNOWN_TO_THE_FLOOR 95u
 
 /* How many fields and enum values each level has added, counted at every place where they can occur. */
 struct census {
     unsigned added[FEATURE_LEVEL_MAX + 1];
+    unsigned without_row;
 };
 
 static void count(struct census *census, uint32_t level, const char *type, uint32_t number,
                   bool exists)
 {
-    if (exists != (level <= FEATURE_LEVEL_MAX)) {
-        fail_msg("number %u of %s %s in common/wire/wire_level.c", number, type,
-                 exists ? "needs a row" : "does not exist, but has a row");
-    } else if (exists) {
+    if (level != WIRE_LEVEL_NONE && !exists) {
+        fail_msg("number %u of %s does not exist, but has a row in common/wire/wire_level.c",
+                 number, type);
+    } else if (level != WIRE_LEVEL_NONE) {
         census->added[level]++;
+    } else if (exists) {
+        census->without_row++;
     }
 }
 
@@ -47,31 +52,40 @@ static void count_message(struct census *census, const ProtobufCMessageDescripto
         uint32_t level = wire_field_level(type, number);
         count(census, level, type->name, number, field != NULL);
         /* The contents of a new field must not change the counts of the released levels. */
-        struct census ignored = {0};
-        struct census *inner = level > LEVEL_RELEASED ? &ignored : census;
+        struct census later = {0};
+        bool is_new = level > LEVEL_RELEASED && level != WIRE_LEVEL_NONE;
+        struct census *inner = is_new ? &later : census;
         if (field != NULL && field->type == PROTOBUF_C_TYPE_MESSAGE) {
             count_message(inner, field->descriptor);
         } else if (field != NULL && field->type == PROTOBUF_C_TYPE_ENUM) {
             count_enum(inner, field->descriptor);
         }
+        census->without_row += later.without_row;
     }
 }
 
-TEST(every_operation_read_field_and_enum_value_has_a_level_and_released_levels_stay)
+TEST(everything_in_a_log_entry_has_a_level_and_released_levels_stay)
 {
-    static const unsigned released[LEVEL_RELEASED + 1] = {0,   886, 0, 221, 201, 29,  70, 112,
-                                                          125, 24,  0, 30,  191, 101, 10, 40,
-                                                          73,  26,  6, 21,  24,  8,   6};
+    static const unsigned released[LEVEL_RELEASED + 1] = {
+        0, 416, 0, 102, 98, 14, 34, 53, 60, 12, 0, 15, 83, 48, 3, 18, 35, 13, 3, 9, 12, 4, 3, 36};
     struct census census = {0};
 
-    count_message(&census, &wire__request__descriptor);
     count_message(&census, &wire__command__descriptor);
+    assert_int_equal(census.without_row, 0);
     for (size_t level = 0; level < COUNT(released); level++) {
         if (census.added[level] != released[level]) {
             fail_msg("released level %zu has %u fields and values instead of %u", level,
                      census.added[level], released[level]);
         }
     }
+}
+
+TEST(only_the_reads_that_the_floor_knows_lack_a_row)
+{
+    struct census census = {0};
+
+    count_message(&census, &wire__request__descriptor);
+    assert_int_equal(census.without_row, KNOWN_TO_THE_FLOOR);
 }
 
 static void expect_only_from(uint32_t level, Wire__Request *request)
@@ -101,14 +115,12 @@ static void expect_each_body_only_from_its_level(Wire__Request *request, Protobu
     }
 }
 
-TEST(each_read_operation_and_part_is_refused_below_its_level)
+TEST(each_operation_and_part_is_refused_below_its_level)
 {
-    Wire__Request *read = WIRE(Request, request, );
     Wire__Request *change = REQUEST(OP, op, WIRE(Op, op, ));
     Wire__Request *transaction =
         TRANSACTION(PART_CREATE("/a", NODE_DIR), PART_CREATE("/b", NODE_DIR));
 
-    expect_each_body_only_from_its_level(read, &read->base);
     expect_each_body_only_from_its_level(change, &change->op->base);
     expect_each_body_only_from_its_level(transaction, &transaction->op->multi->parts[1]->base);
 }
@@ -132,14 +144,9 @@ TEST(hints_are_dropped_only_for_replicas_that_do_not_know_them)
 {
     Wire__Request *request = REQUEST_CREATE(AT_INO(2), .mode = 0644, .umasked = 022);
 
-    request->fence = UINT64_MAX;
-    request->program = wire_text("vim");
     assert_ok(wire_downgrade(&request->base, FEATURE_POSIX));
-    assert_int_equal(request->program.len, 0);
-    assert_int_equal(request->fence, UINT64_MAX);
     assert_int_equal(request->op->create->umasked, 022);
     assert_ok(wire_downgrade(&request->base, FEATURE_ZOOKEEPER));
-    assert_int_equal(request->fence, 0);
     assert_int_equal(request->op->create->umasked, 0);
     assert_int_equal(request->op->create->mode, 0644);
 }

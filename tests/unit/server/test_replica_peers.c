@@ -13,7 +13,7 @@
 
 /* ---- the leader ---- */
 
-REPLICA_FIXTURE(.feature_level = FEATURE_BASE);
+REPLICA_FIXTURE(0);
 
 /* Delivers `count` forwarded commands from the other replica. That replica is not a member, but the module under test
  * does not check membership. */
@@ -219,7 +219,7 @@ static void meet(struct replica_fixture *fixture, uint64_t members_index, bool n
     struct replica_hello hello = {.id = OTHER,
                                   .incarnation = OTHER_INCARNATION,
                                   .ensemble_len = ENSEMBLE_ID_BYTES,
-                                  .feature_level = FEATURE_BASE,
+                                  .feature_level = FEATURE_LEVEL_MAX,
                                   .members_index = members_index,
                                   .member_count = names_us ? 2 : 1,
                                   .member = {OTHER, 1}};
@@ -229,8 +229,7 @@ static void meet(struct replica_fixture *fixture, uint64_t members_index, bool n
 
 static int setup_leaving(void **state)
 {
-    (void)replica_fixture_begin(
-        state, (struct replica_settings){.feature_level = FEATURE_BASE, .leaving = true});
+    (void)replica_fixture_begin(state, (struct replica_settings){.leaving = true});
     meet(*state, JOINT, true /* names us */);
     return 0;
 }

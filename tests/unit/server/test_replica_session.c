@@ -5,7 +5,7 @@
 #include "server/clients/client.h"
 #include "tests/lib/replica_fixture.h"
 
-REPLICA_FIXTURE(.feature_level = FEATURE_ZOOKEEPER, .reap_ms = 1000);
+REPLICA_FIXTURE(.reap_ms = 1000);
 
 #define MKDIR(conn, path, ...) \
     assert_ok(conn_ask(conn, REQUEST_CREATE(AT(path), .kind = WIRE__KIND__KIND_DIR, __VA_ARGS__)))
@@ -17,7 +17,7 @@ static enum err look_up(struct client_conn *conn, const char *path)
 
 /* ---- opening and closing ---- */
 
-TEST_REPLICA(a_refused_close_is_answered, .feature_level = FEATURE_BASE)
+TEST_F(a_refused_close_is_answered)
 {
     struct client_conn *first = conn_with_session(&admin_origin);
     struct client_conn *second = conn_greet(conn_new(&admin_origin));
@@ -33,7 +33,7 @@ TEST_REPLICA(a_refused_close_is_answered, .feature_level = FEATURE_BASE)
     assert_false(second->closed);
 }
 
-TEST_REPLICA(an_open_repeated_on_another_connection_closes_the_first, .feature_level = FEATURE_BASE)
+TEST_F(an_open_repeated_on_another_connection_closes_the_first)
 {
     struct client_conn *first = conn_greet(conn_new(&admin_origin));
     struct client_conn *second = conn_greet(conn_new(&admin_origin));
@@ -56,7 +56,7 @@ TEST_REPLICA(an_open_repeated_on_another_connection_closes_the_first, .feature_l
 
 /* ---- leases ---- */
 
-TEST_REPLICA(a_ping_is_confirmed_while_the_session_lives, .feature_level = FEATURE_BASE)
+TEST_F(a_ping_is_confirmed_while_the_session_lives)
 {
     struct client_conn *conn = conn_with_session(&admin_origin);
 
@@ -65,8 +65,7 @@ TEST_REPLICA(a_ping_is_confirmed_while_the_session_lives, .feature_level = FEATU
     assert_int_equal(conn->confirmed_ping, 1);
 }
 
-TEST_REPLICA(pings_count_before_the_attach_is_applied_but_only_with_the_password,
-             .feature_level = FEATURE_BASE)
+TEST_F(pings_count_before_the_attach_is_applied_but_only_with_the_password)
 {
     struct client_conn owner = *conn_with_session(&admin_origin);
     struct client_conn *moved = conn_greet(conn_new(&admin_origin));
@@ -84,7 +83,7 @@ TEST_REPLICA(pings_count_before_the_attach_is_applied_but_only_with_the_password
     assert_int_equal(stranger->confirmed_ping, 0);
 }
 
-TEST_REPLICA(a_ping_is_not_confirmed_when_its_session_may_be_closed, .feature_level = FEATURE_BASE)
+TEST_F(a_ping_is_not_confirmed_when_its_session_may_be_closed)
 {
     struct client_conn *conn = conn_with_session(&admin_origin);
     uint64_t last = fixture->last;
@@ -100,7 +99,7 @@ TEST_REPLICA(a_ping_is_not_confirmed_when_its_session_may_be_closed, .feature_le
     assert_true(conn->closed);
 }
 
-TEST_REPLICA(the_end_of_a_session_costs_no_other_session_its_lease, .feature_level = FEATURE_BASE)
+TEST_F(the_end_of_a_session_costs_no_other_session_its_lease)
 {
     struct client_conn *ending = conn_with_session(&admin_origin);
     replica_fixture_pass_time(fixture, TIMEOUT_MS - 200);
@@ -116,7 +115,7 @@ TEST_REPLICA(the_end_of_a_session_costs_no_other_session_its_lease, .feature_lev
     assert_int_equal(living->confirmed_ping, 1);
 }
 
-TEST_REPLICA(a_stall_of_the_process_ends_no_session, .feature_level = FEATURE_BASE)
+TEST_F(a_stall_of_the_process_ends_no_session)
 {
     struct client_conn *conn = conn_with_session(&admin_origin);
 
@@ -130,7 +129,7 @@ TEST_REPLICA(a_stall_of_the_process_ends_no_session, .feature_level = FEATURE_BA
     assert_true(conn->closed);
 }
 
-TEST_REPLICA(a_ping_that_ends_a_stall_counts_from_its_arrival, .feature_level = FEATURE_BASE)
+TEST_F(a_ping_that_ends_a_stall_counts_from_its_arrival)
 {
     struct client_conn *conn = conn_with_session(&admin_origin);
 
@@ -171,7 +170,7 @@ TEST_F(sessions_are_listed_with_their_nodes_and_locks)
     (void)list(conn, conn->session, 0, /* end */ true);
 }
 
-TEST_F(a_session_whose_client_has_gone_is_listed_without_it)
+TEST_F(a_session_whose_client_has_gone_is_listed_with_its_stored_name)
 {
     struct client_conn *conn = conn_with_session(&admin_origin);
     struct client_conn *other = conn_with_session(&admin_origin);
@@ -180,7 +179,7 @@ TEST_F(a_session_whose_client_has_gone_is_listed_without_it)
     const Wire__Session *session = list(other, 0, 2, /* end */ true);
     assert_int_equal(session->id, conn->session);
     assert_false(session->is_here);
-    assert_text(session->program, "");
+    assert_text(session->program, "test");
 }
 
 TEST_F(many_sessions_are_listed_in_pages)
@@ -301,8 +300,7 @@ TEST_F(the_leader_removes_a_node_whose_time_to_live_has_passed)
     assert_ok(look_up(conn, "/u"));
 }
 
-TEST_REPLICA(a_node_outlives_its_time_to_live_by_at_most_one_interval,
-             .feature_level = FEATURE_LEVEL_MAX, .reap_ms = 2000)
+TEST_REPLICA(a_node_outlives_its_time_to_live_by_at_most_one_interval, .reap_ms = 2000)
 {
     struct client_conn *conn = conn_with_session(&admin_origin);
 
@@ -322,6 +320,8 @@ TEST_F(the_log_does_not_grow_while_no_node_expires)
     struct client_conn *conn = conn_with_session(&admin_origin);
 
     MKDIR(conn, "/t", .ttl_ms = 500000);
+    wait_alive(conn, 1,
+               1000); /* One entry notes the tree's age at which the time to live begins. */
     uint64_t last = fixture->last;
     wait_alive(conn, 5, 1000);
     assert_int_equal(fixture->last, last);

@@ -19,8 +19,7 @@ static int ends[2];
 
 static int setup(void **state)
 {
-    int result =
-        replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
+    int result = replica_fixture_begin(state, (struct replica_settings){0});
 
     the_fixture->replica->options.audit_paths = (struct audit_paths){.count = 1, .path = {"/app"}};
     logging_set_level(LOG_LEVEL_ERROR);

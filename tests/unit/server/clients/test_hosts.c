@@ -13,7 +13,7 @@
 
 #define DAY_MS INT64_C(86400000)
 
-REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX);
+REPLICA_FIXTURE(0);
 
 static struct client_origin add_key(const char *name)
 {
@@ -93,15 +93,15 @@ static void expect_list(const char *expected)
 
 TEST_F(a_host_shows_its_oldest_connected_version_and_else_its_last)
 {
-    struct client_conn *old = mount(&admin_origin, "web1", "0.9.0");
-    struct client_conn *new = mount(&admin_origin, "web1", "0.10.0");
+    struct client_conn *old = mount(&admin_origin, "web1", "9.9.0");
+    struct client_conn *new = mount(&admin_origin, "web1", "9.10.0");
 
-    expect_list("web1  0.9.0 2; ");
+    expect_list("web1  9.9.0 2; ");
     leave(old);
-    expect_list("web1  0.10.0 1; ");
+    expect_list("web1  9.10.0 1; ");
     replica_fixture_pass_time(the_fixture, 100);
     leave(new);
-    expect_list("web1  0.10.0 0; ");
+    expect_list("web1  9.10.0 0; ");
 }
 
 /* Takes a record of replica 9 from the replica `from`. */
@@ -204,9 +204,9 @@ TEST_F(after_thirty_days_an_away_host_is_forgotten_and_its_key_is_unused)
 
 TEST_F(only_a_replica_itself_says_what_is_connected_to_it)
 {
-    leave(mount(&admin_origin, "web1", ""));
+    leave(mount(&admin_origin, "web1", "9.0.0"));
     assert_ok(take(the_fixture->replica->identity.id, 0, "web1"));
-    expect_list("web1   0; ");
+    expect_list("web1  9.0.0 0; ");
     assert_int_equal(take(0, 0, "web1"), ERR_MALFORMED);
     assert_int_equal(take(9, 0, formatted("%065d", 0)), ERR_MALFORMED);
 }

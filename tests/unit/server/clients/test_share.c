@@ -8,7 +8,7 @@
 #include "server/clients/client.h"
 #include "tests/lib/replica_fixture.h"
 
-REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX);
+REPLICA_FIXTURE(0);
 
 #define DISK_MS 20u /* how long the log takes in these tests */
 

@@ -377,30 +377,49 @@ TEST_F(a_digest_is_sent_once_to_each_other_replica)
 
 /* ---- levels ---- */
 
-TEST_F(the_common_level_is_the_lowest_level_of_any_member)
+/* Starts as a later release would, so that there is a level between the floor and the highest one. */
+static void start_with_newer_level(size_t count, size_t voters)
 {
-    start(3, 3);
-    assert_int_equal(agreement_common_level(world.replica), FEATURE_LEVEL_MAX);
-    meet(2, FEATURE_BASE);
-    assert_int_equal(agreement_common_level(world.replica), FEATURE_BASE);
-    meet(2, FEATURE_LEVEL_MAX + 5); /* A level of a future release. */
-    assert_int_equal(agreement_common_level(world.replica), FEATURE_LEVEL_MAX);
-    world.replica->options.feature_level = FEATURE_BASE; /* Held back by its configuration. */
-    assert_int_equal(agreement_common_level(world.replica), FEATURE_BASE);
+    start(count, voters);
+    world.replica->options.feature_level = FEATURE_LEVEL_MAX + 1;
+    for (uint64_t id = 2; id <= count; id++) {
+        meet(id, FEATURE_LEVEL_MAX + 1);
+    }
 }
 
-TEST_F(a_replica_that_reports_no_level_knows_only_the_first)
+TEST_F(the_common_level_is_the_lowest_level_of_any_member)
 {
+    start_with_newer_level(3, 3);
+    assert_int_equal(agreement_common_level(world.replica), FEATURE_LEVEL_MAX + 1);
+    meet(2, FEATURE_LEVEL_MIN);
+    assert_int_equal(agreement_common_level(world.replica), FEATURE_LEVEL_MIN);
+    meet(2, FEATURE_LEVEL_MAX + 5);
+    assert_int_equal(agreement_common_level(world.replica), FEATURE_LEVEL_MAX + 1);
+    world.replica->options.feature_level = FEATURE_LEVEL_MIN; /* Held back by its configuration. */
+    assert_int_equal(agreement_common_level(world.replica), FEATURE_LEVEL_MIN);
+}
+
+TEST_F(a_replica_below_the_floor_is_refused_and_told_to_upgrade)
+{
+    static const uint32_t levels[] = {0, FEATURE_LEVEL_MIN - 1};
+
     start(3, 3);
-    meet(3, 0);
-    assert_true(agreement_common_level(world.replica) <= FEATURE_BASE);
+    for (size_t i = 0; i < COUNT(levels); i++) {
+        const struct replica_hello hello = {.id = 3,
+                                            .incarnation = INCARNATION + 2,
+                                            .ensemble_len = ENSEMBLE_ID_BYTES,
+                                            .feature_level = levels[i]};
+        const char *why = NULL;
+        assert_int_equal(replica_peer_hello(world.replica, &hello, &why), ERR_STRANGER);
+        assert_contains(why, "older than " QUORUMFS_RELEASE_MIN);
+    }
 }
 
 TEST_F(a_learner_holds_the_level_back_too)
 {
-    start(4, 3);
-    meet(4, FEATURE_BASE);
-    assert_int_equal(agreement_common_level(world.replica), FEATURE_BASE);
+    start_with_newer_level(4, 3);
+    meet(4, FEATURE_LEVEL_MIN);
+    assert_int_equal(agreement_common_level(world.replica), FEATURE_LEVEL_MIN);
 }
 
 TEST_F(a_member_that_has_never_connected_holds_the_level_back)
@@ -420,7 +439,8 @@ TEST_F(a_stranger_under_the_id_of_a_member_does_not_speak_for_it)
 /* A host with a copied configuration, for example, would otherwise push the member out. */
 TEST_F(a_second_connection_does_not_replace_a_connected_member)
 {
-    const struct replica_hello hello = {.id = 3, .incarnation = 999};
+    const struct replica_hello hello = {
+        .id = 3, .incarnation = 999, .feature_level = FEATURE_LEVEL_MAX};
     const char *why = NULL;
 
     start(3, 3);

@@ -6,7 +6,7 @@
 #include "server/ensemble/space.h"
 #include "tests/lib/replica_fixture.h"
 
-REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX, .file_bytes_max = FILE_BYTES_LIMIT);
+REPLICA_FIXTURE(.file_bytes_max = FILE_BYTES_LIMIT);
 
 #define TOTAL    (16ull * MIB)
 #define HEADROOM (4ull * MIB)

@@ -18,7 +18,7 @@
  * give a factor of 4. */
 #define RATIO_MAX 8
 
-REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX);
+REPLICA_FIXTURE(0);
 
 static uint64_t processor_ns(void)
 {

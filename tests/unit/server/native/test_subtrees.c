@@ -24,12 +24,12 @@ static void on_message(const struct client_conn *conn, const Wire__ToClient *mes
         const char *kind =
             protobuf_c_enum_descriptor_get_value(&wire__event_kind__descriptor, (int)event->kind)
                 ->name;
-        assert_ok(buffer_printf(&events, "%s %.*s %s%.*s%s%s; ", kind + strlen("EVENT_"),
-                                (int)event->name.len,
-                                event->name.len > 0 ? (char *)event->name.data : "",
-                                event->appended_to != 0 ? "+" : "=", (int)event->data.len,
-                                event->data.len > 0 ? (char *)event->data.data : "",
-                                event->own ? " own" : "", event->more ? " more" : ""));
+        assert_ok(
+            buffer_printf(&events, "%s %.*s %s%.*s%s%s; ", kind + strlen("EVENT_"),
+                          (int)event->name.len, event->name.len > 0 ? (char *)event->name.data : "",
+                          event->changed_mzxid != 0 && event->data.len != 0 ? "+" : "=",
+                          (int)event->data.len, event->data.len > 0 ? (char *)event->data.data : "",
+                          event->own ? " own" : "", event->more ? " more" : ""));
     }
 }
 
@@ -131,7 +131,7 @@ TEST_F(the_event_of_a_large_file_carries_only_a_small_change)
         REQUEST_WRITE(AT("/in/file"), .ranges = &start, .n_ranges = 1, .append = wire_text("y")));
     ROOT_DOES(REQUEST_WRITE(AT("/in/file"), .truncate = true, .truncate_bytes = 10004,
                             .append = wire_text("yz")));
-    expect_events("DATA file =; DATA file +line; DATA file =; DATA file =yz; ");
+    expect_events("DATA file =; DATA file +line; DATA file =; DATA file +yz; ");
 }
 
 TEST_F(two_changes_of_a_large_file_in_one_entry_are_not_described_as_one)

@@ -5,8 +5,7 @@
 #include "server/zk/zk.h"
 #include "tests/lib/asker.h"
 
-REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX,
-                .zookeeper = {.connections_max = 2, .words = "mntr"});
+REPLICA_FIXTURE(.zookeeper = {.connections_max = 2, .words = "mntr"});
 
 TEST_F(a_connection_above_the_limit_of_its_address_is_closed)
 {

@@ -14,7 +14,7 @@
 #define ROUNDS      test_rounds(15)
 #define CHANGES_MAX 30u /* changes in one entry */
 
-REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX);
+REPLICA_FIXTURE(0);
 
 static struct zk_dir_cache *dir_cache(void)
 {

@@ -11,7 +11,7 @@
 #define READS 20 /* large reads sent at a time */
 #define PAIRS 200
 
-REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX);
+REPLICA_FIXTURE(0);
 
 #define EXPECT_ANSWER(conn, code_) assert_int_equal(asker_await(conn).code, code_)
 

@@ -4,7 +4,7 @@
  */
 #include "tests/lib/asker.h"
 
-REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX, .file_bytes_max = 4 * MIB);
+REPLICA_FIXTURE(.file_bytes_max = 4 * MIB);
 
 /* Creates /large with this size, as a mount does. */
 static void create_large(struct client_conn *conn, uint64_t bytes)

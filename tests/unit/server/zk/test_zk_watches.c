@@ -10,7 +10,7 @@
 #define CLIENTS        2500
 #define ITERATIONS_MAX 20u
 
-REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX, .zookeeper = {.words = "*"});
+REPLICA_FIXTURE(.zookeeper = {.words = "*"});
 
 /* Returns the number of all watches, as mntr reports it. */
 static uint64_t count_watches(void)
