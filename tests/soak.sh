@@ -45,6 +45,7 @@ packaging     release      tests/bats.bash tests/release/reproducible.bats
 packaging     workflow     tests/workflow.sh && make -j "$(nproc)" build/release/tests/cluster/free_ports && tests/bats.bash tests/release/workflow.bats
 packaging     rights       tests/rights.sh
 platforms     linux-5.10   tests/kernel/debian11.sh
+platforms     linux-7.0    tests/kernel/linux7.sh
 platforms     machines     tests/machines/run.sh
 platforms     coreutils    tests/coreutils.sh
 platforms     libfuse      tests/libfuse.sh

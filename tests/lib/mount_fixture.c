@@ -508,6 +508,12 @@ uint64_t inval_names_done(struct inval *inval)
     return env.names_done;
 }
 
+bool inval_name_was_found(struct inval *inval, uint64_t number)
+{
+    (void)inval;
+    return number == env.name_found;
+}
+
 void inval_inode_forget(struct inval *inval, uint64_t nodeid)
 {
     (void)inval;

@@ -77,6 +77,7 @@ struct mount_fixture {
     uint64_t inodes_given;
     uint64_t inodes_done;
     uint64_t names_done;             /* 0 stands for a directory whose lock is never free */
+    uint64_t name_found;             /* the invalidation that has found its dentry */
     uint64_t lasts_ms;               /* how long an invalidation of nodeid 4 has been running */
     size_t cuts;                     /* how often the FUSE connection was cut */
     size_t attr_drops;               /* calls of device_forget_attr */

@@ -46,6 +46,7 @@ static int setup(void **state)
     pending = "";
     mount->fuse_minor = 38;
     mount->can_expire = true;
+    mount->invalidates_thoroughly = true;
     inode_set_name(file, root->ino, "f", 1);
     inode_add_lookup(file, FILE_NODEID);
     names_learn(mount, root, "f", 1, FILE_INO);
@@ -283,6 +284,51 @@ TEST_F(a_gap_recalls_a_missing_name_and_a_kernel_that_cannot_expire_gets_none)
     assert_true(lends_missing("new"));
     name_cache_note_gap(mount, root);
     assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_NAMES);
+}
+
+TEST_F(a_kernel_that_is_not_thorough_gets_only_names_that_exist)
+{
+    mount->invalidates_thoroughly = false;
+    assert_false(lends_missing("new"));
+    assert_true(lends());
+}
+
+TEST_F(a_drop_that_may_have_missed_a_running_lookup_is_repeated_when_the_thread_has_run)
+{
+    mount->invalidates_thoroughly = false;
+    assert_true(lends());
+    name_cache_note_event(mount, EVENT(REMOVED, .ino = FILE_INO));
+    finish_invalidations();
+    assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_NAMES);
+    assert_int_equal(fixture_invalidations(FUSE_ROOT_ID, "f"), 1);
+    name_cache_note_request(mount, child);
+    assert_int_equal(fixture_invalidations(FUSE_ROOT_ID, "f"), 2);
+    finish_invalidations();
+    assert_int_equal(name_cache_gate(mount, root), GATE_OPEN);
+}
+
+TEST_F(a_drop_that_has_found_its_dentry_waits_for_no_thread)
+{
+    mount->invalidates_thoroughly = false;
+    assert_true(lends());
+    name_cache_note_event(mount, EVENT(REMOVED, .ino = FILE_INO));
+    env.name_found = env.pushed_count;
+    finish_invalidations();
+    assert_int_equal(name_cache_gate(mount, root), GATE_OPEN);
+}
+
+TEST_F(only_a_thorough_invalidation_proves_that_a_removal_has_left_its_directory)
+{
+    mount->invalidates_thoroughly = false;
+    assert_true(lends());
+    name_cache_note_removal(mount, root, "f");
+    assert_int_equal(name_cache_try_gate(mount, root, getpid()), GATE_AWAITS_NAMES);
+    finish_invalidations();
+    assert_int_equal(name_cache_try_gate(mount, root, getpid()), GATE_AWAITS_NAMES);
+    mount->invalidates_thoroughly = true;
+    assert_int_equal(name_cache_try_gate(mount, root, getpid()), GATE_AWAITS_NAMES);
+    finish_invalidations();
+    assert_int_equal(name_cache_try_gate(mount, root, getpid()), GATE_OPEN);
 }
 
 TEST_F(missing_names_have_a_limit_that_leaves_room_for_the_others)
