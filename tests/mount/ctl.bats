@@ -140,10 +140,10 @@ refused()
 @test "the new names of links count towards the size of a transaction" {
     python <<'END'
 name = b'/' + b'n' * 249
-os.write(7, b'multi')
+os.write(7, b'multi\n')
 for _ in range(2**20 // 4004):
-    os.write(7, b'link /q/f ' + name * 16)
-fails(EMSGSIZE, os.write, 7, b'link /q/f ' + name * 16)
+    os.write(7, b'link /q/f ' + name * 16 + b'\n')
+fails(EMSGSIZE, os.write, 7, b'link /q/f ' + name * 16 + b'\n')
 END
 }
 
@@ -178,6 +178,53 @@ PYTHON
     echo "create /q/x4" >&7
     [ "$(cat <&7)" = "ok /q/x4" ]
     [ -z "$(cat <&7)" ]
+}
+
+@test "a command runs at its newline, wherever the writes end" {
+    local value
+    printf -v value 'web%04d.example.org,' {1..300}
+    touch "$A/q/job34" "$A/q/job349"
+    echo "create /q/hosts $value" >"$A/.quorumfs/ctl"
+    has "$A/q/hosts" "$value"
+    # Each of these closes a copy of the descriptor.
+    printf 'sync\ndelete /q/job3' >&7
+    env printf 4 >&7
+    lists "$A/q" hosts job34 job349
+    ask 9 ok
+    lists "$A/q" hosts job34
+}
+
+@test "a short first write runs at once, and any other last line at the close" {
+    fails_with 'No such file' bash -c 'printf "delete /q/none" >"$1"' - "$A/.quorumfs/ctl"
+    printf 'create /q/a\ncreate /q/b %02000d' 0 >"$T/lines"
+    cat "$T/lines" >"$A/.quorumfs/ctl"
+    wait_for 10 test -s "$A/q/b"
+    prints 2000 stat -c %s "$A/q/b"
+    python <<'PYTHON'
+ctl = os.open(f'{A}/.quorumfs/ctl', O_RDWR)
+os.write(ctl, b'sync\ncreate /q/a')
+assert error_of(os.close, ctl) == EEXIST
+PYTHON
+    # The opener is gone before its child writes, so only the RELEASE ends the line.
+    as 7 sh -c 'exec 3>"$1"; (while [ -e "/proc/$$/fd/3" ]; do :; done; printf "sync\ncreate /q/c" >&3) &' - "$A/.quorumfs/ctl"
+    wait_for 10 grep 'last_line_failed .*permission denied' "$T/a.log"
+    [ ! -e "$A/q/c" ]
+}
+
+@test "the last line of a killed writer is dropped" {
+    touch "$A/q/job34"
+    run -137 sh -c 'exec >"$1"; printf "sync\ndelete /q/job34"; kill -9 $$' - "$A/.quorumfs/ctl"
+    run -143 sh -c 'printf "sync\ndelete /q/job34" >&7; kill $$'
+    refused 9 "error EINVAL this write continues a line that was dropped: write the whole line again"
+    ask "check /q/job34" "ok 0"
+    prints 2 grep -c 'the writer was killed' "$T/a.log"
+}
+
+@test "a file from Windows does the same as one from Unix" {
+    printf '\xef\xbb\xbfcreate /q/port 8080\r\n\r\n \r\ncreate /q/flag\r\n' >"$T/lines"
+    cat "$T/lines" >"$A/.quorumfs/ctl"
+    lists "$A/q" flag port
+    cmp "$A/q/port" <(printf 8080)
 }
 
 @test "ctl applies the permissions of the calling user" {

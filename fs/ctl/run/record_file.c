@@ -111,6 +111,7 @@ static enum err write_in_mount(struct ctl *ctl, uint32_t version, const struct b
                       /* blanks_too */ true);
     (void)buffer_append_u8(&line, ' ');
     (void)text_escape(&line, text->data, text->len, /* blanks_too */ false);
+    (void)buffer_append_u8(&line, '\n');
     err = line.err;
     if (err == ERR_OK) {
         err = send_to_mount(ctl, &line);

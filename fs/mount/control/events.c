@@ -283,7 +283,7 @@ static void stream_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
     stream->mount = mount;
     stream->since = number == 0 ? mount_status(mount).zxid_seen : number - 1;
     DL_APPEND(mount->own->streams, stream);
-    if (!own_reply_stream(req, fi, stream)) {
+    if (!own_reply_stream(req, fi, stream, false /* flushes */)) {
         stream_free(stream);
     }
 }

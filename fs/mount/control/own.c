@@ -206,12 +206,12 @@ const struct fuse_lowlevel_ops text_operations = {
     .release = text_release,
 };
 
-bool own_reply_stream(fuse_req_t req, struct fuse_file_info *fi, void *handle)
+bool own_reply_stream(fuse_req_t req, struct fuse_file_info *fi, void *handle, bool flushes)
 {
     fi->fh = (uint64_t)(uintptr_t)handle;
     fi->direct_io = 1;
     fi->nonseekable = 1;
-    fi->noflush = 1;
+    fi->noflush = flushes ? 0 : 1;
     device_mark_stream(task_mount(req)->device);
     return fuse_reply_open(req, fi) == 0;
 }

@@ -43,8 +43,8 @@ void own_lookup_relay(fuse_req_t req, fuse_ino_t parent);
 void own_reply_text(struct task *task, struct buffer *text, enum err err);
 
 /* Replies to the OPEN of a file that has no offsets. Returns false if the open was interrupted, in which case no
- * RELEASE follows. */
-bool own_reply_stream(fuse_req_t req, struct fuse_file_info *fi, void *handle);
+ * RELEASE follows. With `flushes`, each close sends a FLUSH. */
+bool own_reply_stream(fuse_req_t req, struct fuse_file_info *fi, void *handle, bool flushes);
 
 /* own_reply_poll answers a POLL, and keeps its handle in *poller. own_wake notifies that poller, if there is one. */
 void own_reply_poll(fuse_req_t req, struct fuse_pollhandle *handle, bool is_ready,
