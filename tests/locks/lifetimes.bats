@@ -116,6 +116,26 @@ PYTHON
     goes "$B/s/"{dir,file,link,fifo} # before the session could time out
 }
 
+@test "a job's lock keeps the mount busy until it is removed or the job has ended, but does not prevent a stop" {
+    folder l lock
+    mount_tree c
+    # shellcheck disable=SC2016 # the inner shell expands these
+    in_background setsid sh -c 'mkdir "$1/kept" "$1/removed" && rmdir "$1/removed" && : >"$2"; exec sleep 1000' - "$T/c/l" "$T/ready"
+    local job=$!
+    wait_for 10 test -e "$T/ready"
+    fails_with busy umount "$T/c"
+    kill "$job"
+    goes "$B/l/kept"
+    mkdir "$T/c/l/mine"
+    rmdir "$T/c/l/mine"
+    umount "$T/c"
+    mount_tree d
+    mkdir "$T/d/l/mine"
+    kill "${HOLDERS[d]}"
+    wait "${HOLDERS[d]}"
+    goes "$B/l/mine"
+}
+
 @test "fd: a file lives while the open file that created it is open, in whatever process" {
     folder f fd
     folder p process
