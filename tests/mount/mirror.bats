@@ -316,6 +316,26 @@ follows_random_changes()
     wait_for 30 has_health whole
 }
 
+@test "a subtree that gets too many nodes while its host is down loses its saved copy, until it is small again" {
+    local i
+    echo old >"$A/etc/file"
+    mount_mirror
+    wait_for 20 is_saved
+    unmount_mirror
+    umount "$A"
+    ctl 1 create --dir /etc/big
+    OPTIONS='-o inotify=off' mount_tree a
+    for i in {1..26}; do
+        { echo multi && seq -f "create /etc/big/$i-%.0f" 3900 && echo commit; } >"$A/.quorumfs/ctl"
+    done
+    mount_mirror
+    wait_for 60 is_figure "$B" mirror off
+    [[ $(grep ^mirror_error "$B/.quorumfs/status") == *'at most 100000 nodes' ]]
+    prints '' find "$T/copy" -type f -size +0
+    mv "$A/etc/big" "$A/big"
+    wait_for 60 is_saved
+}
+
 @test "a full disk only stops the saving, even if it has no room for the directory" {
     mount_other disk -t tmpfs -o size=256k,nr_inodes=4 none
     touch "$T"/disk/{1,2,3}

@@ -224,7 +224,7 @@ void mirror_turn_off(struct mirror *mirror, enum err err)
         client_forget(mount->client, SUBTREE_PROMISE + mirror->next->root->ino, UINT64_MAX);
     }
     /* The mount moves on, and a file that stood still would bring back old states and removed secrets. */
-    if (err == ERR_TOO_BIG || err == ERR_ACCESS) {
+    if (!is_gone(err) && err != ERR_CLOSED) {
         saver_discard(&mirror->saver);
     }
     mirror_drop_next(mirror);
