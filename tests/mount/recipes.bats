@@ -93,7 +93,7 @@ done
 SCRIPT
 }
 
-@test "Samba saves files that are not executable, and serves those of another host" {
+@test "Samba saves files that are not executable, serves those of another host, and lets no client cache them" {
     two_hosts
     start_samba "$A" "$(recipe samba-share)"
     echo saved >"$T/text"
@@ -105,6 +105,7 @@ SCRIPT
     sync "$A"
     smb "lcd $T; get text"
     has "$T/text" other
+    prints 0 timeout 60 python3 "$BATS_TEST_DIRNAME/oplock.py" "$SAMBA_PORT" text
 }
 
 @test "Ansible replaces a file once, and the next task finds it on every host" {
