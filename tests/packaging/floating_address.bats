@@ -173,6 +173,17 @@ restart_and_pull()
     wait_for 30 prints '192.0.2.10/32 192.0.2.2/24' addresses 2
 }
 
+@test "with arp_ignore=2 the leader answers if it has an address in the subnet, and is refused otherwise" {
+    on 2 sh -ec 'ip address add 198.51.100.2/24 dev eth1; ip address add 192.0.2.3/28 dev eth1; ip link set eth1 up'
+    on 2 sh -c 'echo 2 >/proc/sys/net/ipv4/conf/all/arp_ignore'
+    fails 2 '*arp_ignore=2*address in 192.0.2.0/24*' on 2 env QUORUMFS_FENCE=1 "$SCRIPT" 192.0.2.10/24 eth1
+    give_static_address 2
+    in_background on 2 env QUORUMFS_FENCE=1 "$SCRIPT" 192.0.2.10/24 eth1 2>"$T/host2.log"
+    answers 2
+    on 2 sh -c 'echo 8 >/proc/sys/net/ipv4/conf/eth1/arp_ignore'
+    wait_for 20 contains "$T/host2.log" arp_ignore=8
+}
+
 @test "a device that gets its address and its routes while the script looks at them gets no placeholder" {
     on 2 ip link set eth1 up
     mkdir "$T/bin"
