@@ -13,7 +13,7 @@
 #define NAME_BYTES_MAX (PATH_BYTES_MAX - 1u) /* a name that fills a path */
 /* NAME_MAX of Linux, and the maximum length of a name in log entries below FEATURE_POSIX. */
 #define NAME_BYTES_OLD 255u
-/* NAME_MAX of Linux. Every mount can show a name of this length. */
+/* NAME_MAX of Linux, and the longest name that a mount creates. */
 #define SHORT_NAME_BYTES_MAX 255u
 /* Longest name that a mount shows. This is FUSE_NAME_MAX of Linux 5.15. */
 #define NAME_BYTES_SHOWN     1024u

@@ -2,12 +2,13 @@
  *
  * Shortens the names that are too long for a client. This is the last output filter for all native clients. A mount's
  * limit comes from its kernel. The client can use the short names
- * (tree_short_name) in its requests.
+ * (short_name.h) in its requests.
  */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/queue.h>
 
+#include "common/node/short_name.h"
 #include "server/base/state.h"
 #include "server/native/native.h"
 
@@ -95,7 +96,7 @@ static void shorten(struct texts *texts, ProtobufCBinaryData *text)
         size_t end = name_end(text, at);
         const struct node_name whole = {.len = end - at, .bytes = text->data + at};
         if (whole.len > texts->name_max) {
-            append(made, name, tree_short_name(whole, name));
+            append(made, name, short_name_of(whole.bytes, whole.len, name));
         } else {
             append(made, whole.bytes, whole.len);
         }

@@ -104,7 +104,7 @@ SYMLINK_FOLLOW, EMPTY_PATH = 0x400, 0x1000
 KEEP_SIZE, PUNCH_HOLE, ZERO_RANGE, INSERT_RANGE = 1, 2, 16, 32
 NOREPLACE, EXCHANGE, WHITEOUT = 1, 2, 4
 LONG = 'n' * 255
-TOO_LONG = 'n' * 1025
+TOO_LONG = 'n' * 256
 
 
 # ---- groups of cases, each in a directory of its own ----

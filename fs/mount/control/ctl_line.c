@@ -154,6 +154,18 @@ static enum err check_inside(const struct ctl_line *line, const struct buffer *n
     return err;
 }
 
+/* Returns the length of the name that the line adds, or 0. */
+static size_t new_name_bytes(const struct ctl_line *line)
+{
+    const size_t sequence_digits = 10;
+    if (line->verb != CTL_CREATE && line->verb != CTL_LINK) {
+        return 0;
+    }
+    const struct buffer *path = line->verb == CTL_LINK ? &line->to : &line->path;
+    const uint8_t *slash = memrchr(path->data, '/', path->len);
+    return path->len - (size_t)(slash + 1 - path->data) + (line->sequential ? sequence_digits : 0);
+}
+
 /* Parses the options, paths and data after the verb. On an error *out_reason says why. */
 static enum err take_words(const struct verb *verb, struct word *rest, struct ctl_line *out,
                            const char **out_reason)
@@ -187,7 +199,14 @@ static enum err take_words(const struct verb *verb, struct word *rest, struct ct
     if (err == ERR_OK && out->path.len > 0) {
         err = check_inside(out, &out->path, out_reason);
     }
-    return err == ERR_OK && out->to.len > 0 ? check_inside(out, &out->to, out_reason) : err;
+    if (err == ERR_OK && out->to.len > 0) {
+        err = check_inside(out, &out->to, out_reason);
+    }
+    if (err == ERR_OK && new_name_bytes(out) > SHORT_NAME_BYTES_MAX) {
+        *out_reason = "a new name can have at most 255 bytes";
+        err = ERR_NAME_TOO_LONG;
+    }
+    return err;
 }
 
 enum err ctl_line_parse(const char *text, size_t len, struct ctl_line *out, const char **out_reason)

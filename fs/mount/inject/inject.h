@@ -158,6 +158,10 @@ void inject_greeted(const struct mount *mount, const char *name, pid_t pid);
 /* Returns the current operation of this worker, or NULL. */
 struct inject_op *inject_op_of(const struct mount *mount, pid_t pid);
 
+/* Returns the whole name if worker `pid` uses the short form of a name in its operation. Otherwise returns `name`. */
+const char *inject_whole_name(const struct mount *mount, pid_t pid, uint64_t parent_nodeid,
+                              const char *name);
+
 /* True if the operation makes a directory that the kernel has under that name already (INJECT_PARKING_NAME). */
 bool inject_needs_parking(const struct inject_op *op);
 

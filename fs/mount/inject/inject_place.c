@@ -17,6 +17,7 @@
 #include <utlist.h>
 
 #include "common/host/parse.h"
+#include "common/node/short_name.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/kernel/inval.h"
 
@@ -102,7 +103,7 @@ static void set_place(struct injection *injection, const struct inject_name *nam
     bool is_dir_itself = name->parent != INJECT_NOWHERE && strcmp(name->name, ".") == 0;
     if (is_dir_itself || inject_is_referenced_dir(mount, name->parent)) {
         out->nodeid = inode_nodeid(mount, name->parent, FACE_DIR);
-        memcpy(out->name, name->name, sizeof out->name);
+        (void)short_name_of(name->name, strlen(name->name), out->name);
         set_path(injection, name->parent, by_node, out->path, sizeof out->path);
         return;
     }

@@ -18,6 +18,7 @@
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/logging.h"
+#include "common/node/short_name.h"
 #include "fs/mount/mirror_copy/copy.h"
 #include "fs/mount/nodes/name_cache.h"
 
@@ -385,6 +386,26 @@ struct inject_op *inject_op_of(const struct mount *mount, pid_t pid)
 {
     const struct worker *worker = worker_of(mount->injection, pid);
     return worker != NULL && worker->op != NULL && !worker->op->changed_here ? worker->op : NULL;
+}
+
+static bool is_short_form_at(const struct inject_place *place, const struct inject_name *whole,
+                             uint64_t parent_nodeid, const char *name)
+{
+    return place->nodeid == parent_nodeid &&
+           short_name_matches(whole->name, strlen(whole->name), name, strlen(name));
+}
+
+const char *inject_whole_name(const struct mount *mount, pid_t pid, uint64_t parent_nodeid,
+                              const char *name)
+{
+    const struct inject_op *op = inject_op_of(mount, pid);
+    if (op != NULL && is_short_form_at(&op->order->at, &op->at, parent_nodeid, name)) {
+        return op->at.name;
+    }
+    if (op != NULL && is_short_form_at(&op->order->to, &op->to, parent_nodeid, name)) {
+        return op->to.name;
+    }
+    return name;
 }
 
 struct inode *inject_parked_in(const struct mount *mount, uint64_t parent_nodeid)

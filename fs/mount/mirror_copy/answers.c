@@ -4,16 +4,13 @@
  */
 #include "fs/mount/mirror_copy/answers.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/node/short_name.h"
 #include "fs/mount/mirror_copy/copy.h"
 
 #define PAGE_NAMES 256u
-/* A short name (tree_short_name) ends with "~" and the cookie in 16 hexadecimal digits. */
-#define SHORT_TAIL_BYTES 17u
 
 struct asker {
     client_answer_fn *done;
@@ -59,25 +56,18 @@ static bool send_answer(const struct asker *asker, enum err err, Wire__Answer *a
     return true;
 }
 
-/* True if `text` is the short form of a long name. The copy has the longest names only in that form. */
-static bool is_short_form(const struct copy_name *name, ProtobufCBinaryData text)
-{
-    char tail[SHORT_TAIL_BYTES + 1];
-    size_t head = text.len - SHORT_TAIL_BYTES;
-    (void)snprintf(tail, sizeof tail, "~%016" PRIx64, name->cookie);
-    return (name->len > NAME_BYTES_OLD || name->len == text.len) &&
-           memcmp(name->text, text.data, name->len > NAME_BYTES_OLD ? head : text.len) == 0 &&
-           memcmp(text.data + head, tail, SHORT_TAIL_BYTES) == 0;
-}
-
 static const struct copy_name *find_name(const struct copy_node *dir, ProtobufCBinaryData text)
 {
     const struct copy_name *name = copy_child(dir, digest_cookie(text.data, text.len), text);
-    bool may_be_short = text.len > SHORT_NAME_BYTES_MAX - SHORT_TAIL_BYTES &&
-                        text.len <= SHORT_NAME_BYTES_MAX &&
-                        text.data[text.len - SHORT_TAIL_BYTES] == '~';
+    uint64_t cookie = 0;
+    bool may_be_short = short_name_parse_cookie(text.data, text.len, &cookie);
+    /* The copy has the longest names only in their short form, but with the cookie of the whole name. */
     for (size_t i = 0; name == NULL && may_be_short && i < copy_child_count(dir); i++) {
-        name = is_short_form(copy_child_at(dir, i), text) ? copy_child_at(dir, i) : NULL;
+        const struct copy_name *child = copy_child_at(dir, i);
+        if (child->cookie == cookie &&
+            short_name_matches(child->text, child->len, text.data, text.len)) {
+            name = child;
+        }
     }
     return name;
 }

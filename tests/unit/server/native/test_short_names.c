@@ -3,6 +3,7 @@
  * Tests of server/native/short_names: the messages to a client that takes only names of 255 bytes, as older mounts
  * do.
  */
+#include "common/node/short_name.h"
 #include "server/base/state.h"
 #include "server/native/native.h"
 #include "tests/lib/asserts.h"
@@ -48,10 +49,8 @@ static void send(size_t name_bytes_max, const Wire__ToClient *message)
 
 static int setup(UNUSED void **state)
 {
-    const struct node_name name = {.len = sizeof whole, .bytes = whole};
-
     memset(whole, 'n', sizeof whole);
-    (void)tree_short_name(name, shortened);
+    (void)short_name_of(whole, sizeof whole, shortened);
     return 0;
 }
 

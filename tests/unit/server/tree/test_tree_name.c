@@ -2,6 +2,7 @@
  *
  * A name may be as long as a path. A short name stands for a long one where a mount cannot show it.
  */
+#include "common/node/short_name.h"
 #include "tests/lib/tree_steps.h"
 
 TREE_FIXTURE(FEATURE_POSIX, NULL);
@@ -19,7 +20,7 @@ static const char *long_path(size_t name_len, char last)
 static const char *short_path(const char *path)
 {
     char name[SHORT_NAME_BYTES_MAX + 1];
-    size_t len = tree_short_name(NAME(path + 1), name);
+    size_t len = short_name_of(path + 1, strlen(path + 1), name);
 
     assert_int_equal(len, strlen(name));
     return formatted("/%s", name);
