@@ -9,8 +9,6 @@
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/node.h"
 
-#define DEPTH_MAX (PATH_BYTES_MAX / 2) /* maximum number of names in a path */
-
 struct usage {
     uint64_t nodes; /* below a node */
     uint64_t bytes; /* of a node and those below it */
@@ -63,16 +61,16 @@ static enum err list_children(struct walk *walk, struct list *list)
     return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
 }
 
-/* Adds the usage of the current node to *sum. */
+/* Adds the usage of the current node to *sum. The recursion ends where a path is too long to be listed. */
 static enum err count(struct walk *walk, const Wire__Attr *attr, unsigned depth, struct usage *sum)
 {
     struct buffer *path = &walk->ctl->path;
     size_t len = path->len;
     struct usage usage = {.bytes = attr->data_bytes};
     struct list list = {0};
-    enum err err = depth < DEPTH_MAX ? ERR_OK : ERR_LOOP;
+    enum err err = ERR_OK;
 
-    if (err == ERR_OK && (attr->children != 0 || attr->kind == WIRE__KIND__KIND_DIR)) {
+    if (attr->children != 0 || attr->kind == WIRE__KIND__KIND_DIR) {
         err = list_children(walk, &list);
     }
     for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
