@@ -6,7 +6,7 @@
 #
 #   linux7.sh ARGUMENT...    runs tests/bats.bash with these arguments instead
 #
-# The kernel needs no modules, because the guest has neither a disk nor a network. Its files are copies of this machine's.
+# The guest has no modules, and so no disk, network or overlayfs. Its files are copies of this machine's.
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -18,7 +18,7 @@ kernel=/usr/local/lib/quorumfs-tests/linux-7.0
 [ -e "$kernel" ] || packaging/unpack.sh --alone trixie-backports amd64 "$kernel" linux-binary-7.0.13+deb13-amd64
 make all build/release/tests/cluster/free_ports
 
-tests="tests/bats.bash tests/mount/name_cache.bats &&
+tests="tests/bats.bash -t '!overlay' tests/mount/name_cache.bats &&
     tests/bats.bash -f '^they hold with the option name_cache' tests/promises/promises.bats"
 [ $# -eq 0 ] || tests="tests/bats.bash $(printf '%q ' "$@")"
 

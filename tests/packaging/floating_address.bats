@@ -181,7 +181,7 @@ restart_and_pull()
     in_background on 2 env QUORUMFS_FENCE=1 "$SCRIPT" 192.0.2.10/24 eth1 2>"$T/host2.log"
     answers 2
     on 2 sh -c 'echo 8 >/proc/sys/net/ipv4/conf/eth1/arp_ignore'
-    wait_for 20 contains "$T/host2.log" arp_ignore=8
+    wait_for 20 grep arp_ignore=8 "$T/host2.log"
 }
 
 @test "a device that gets its address and its routes while the script looks at them gets no placeholder" {
