@@ -20,7 +20,7 @@ setup_file()
     ensemble_setup
     start_container_host
     build_packages
-    make_base_image localhost/base libsasl2-modules \
+    make_base_image localhost/base git libsasl2-modules \
         $(for deb in "$DEBS"/*.deb; do dpkg-deb -f "$deb" Depends; done | tr , '\n' | awk '{ print $1 }')
     BASE=localhost/base ENGINE=podman on_host "$FILES/image.sh" "$DEBS"
 }

@@ -16,8 +16,10 @@ struct put_options {
     /* Leave out the directories of version control systems, and change no directory with its own history setting, because a
      * pin would not hold that change back. Choose the modes and warn as put_modes.h says, and keep secrets as put_secrets_keep says. */
     bool is_deploy;
-    bool allows_empty;                  /* a deploy may empty a submodule that is not checked out */
-    bool copies_modes;                  /* see put_modes.is_copied */
+    bool allows_empty; /* a deploy may empty a submodule that is not checked out */
+    bool copies_modes; /* see put_modes.is_copied */
+    bool asks_git;     /* refuse the files that git ignores, unless a pattern covers them */
+    const char *const *publics;         /* such patterns, beside `privates` */
     const char *const *privates;        /* see put_modes.privates */
     const struct buffer *secrets;       /* if not NULL, the content of .qsecrets at the top */
     const struct buffer *given_secrets; /* see local_extra.original */

@@ -145,6 +145,44 @@ static enum err find_new_key(struct search *search, bool *out)
     return err;
 }
 
+/* True if the pattern selects the file by its name, as *.pem does, and not by its directory. */
+static bool selects_by_name(const char *pattern, const char *path)
+{
+    const char *name = basename(pattern);
+    const struct subtree matcher = {.excludes = (const char *const[]){pattern, NULL}};
+
+    return name[strspn(name, "*")] != '\0' && subtree_excludes(&matcher, path, /* is_dir */ false);
+}
+
+static bool covers_ignored_file(const struct subtree *wanted, const char *const *patterns)
+{
+    for (size_t i = 1; i < wanted->count; i++) {
+        if (wanted->nodes[i].is_ignored &&
+            subtree_patterns_cover(patterns, wanted->nodes[i].path, /* is_dir */ false)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* True if --public allows a key in this node. A directory with ignored files may be named only for their sake. */
+static bool may_publish_key(const struct search *search, const struct subtree_node *node)
+{
+    const struct subtree *wanted = search->plan->wanted;
+
+    if (node->path[0] == '\0') {
+        return put_modes_match(wanted, search->publics, node->path);
+    }
+    for (size_t i = 0; search->publics[i] != NULL; i++) {
+        const char *const pattern[] = {search->publics[i], NULL};
+        if (subtree_patterns_cover(pattern, node->path, subtree_is_dir(node)) &&
+            (selects_by_name(pattern[0], node->path) || !covers_ignored_file(wanted, pattern))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void refuse_keys(const struct subtree *wanted, const char *first, size_t count)
 {
     char others[48] = "";
@@ -155,7 +193,7 @@ static void refuse_keys(const struct subtree *wanted, const char *first, size_t 
     }
     (void)ctl_fail_because(wanted->ctl, wanted->top, ERR_INVALID,
                            "all users could read the private key in %s%s; give --private PATTERN, "
-                           "or --public PATTERN if that is meant; nothing was changed",
+                           "or --public with the file's name if that is meant; nothing was changed",
                            ctl_quote(first[0] != '\0' ? first + 1 : wanted->top), others);
 }
 
@@ -170,14 +208,14 @@ static bool check_local_files(struct search *search)
     for (size_t i = 0; err == ERR_OK && i < wanted->count; i++) {
         const struct subtree_node *node = &wanted->nodes[i];
         bool has_key = false;
-        if (!becomes_public(search, i) || put_modes_match(wanted, search->publics, node->path)) {
+        if (!becomes_public(search, i)) {
             continue;
         }
         err = local_tree_data(plan->local, node, &search->data);
         if (err == ERR_OK) {
             err = find_new_key(search, &has_key);
         }
-        if (has_key && count++ == 0) {
+        if (has_key && !may_publish_key(search, node) && count++ == 0) {
             first = node->path;
         }
     }
@@ -223,8 +261,7 @@ bool put_secrets_check_keys(const struct plan *plan, const char *const *publics,
 
     for (size_t i = 1; is_fine && i < plan->current->count; i++) {
         const struct subtree_node *node = &plan->current->nodes[i];
-        if (is_uncovered(&search, i) &&
-            !subtree_patterns_cover(publics, node->path, subtree_is_dir(node))) {
+        if (is_uncovered(&search, i) && !may_publish_key(&search, node)) {
             is_fine = check_uncovered(&search, node);
         }
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads .gitmodules itself, because a pipeline's image may lack git. The syntax is that of git-config(1).
+ * Reads .gitmodules itself, because the result of `git archive` is no clone. The syntax is that of git-config(1).
  */
 #include "fs/ctl/put/submodule.h"
 
