@@ -392,20 +392,22 @@ run_harmful()
     [[ $output != *warning* ]]
 }
 
-@test "a rollback warns of a file that it makes readable again, and with --private keeps it closed" {
+@test "--at keeps a private file closed on the hosts, unless it has --modes" {
     first=$(newest)
     version conf secret
     send --no-hosts --private conf
     settle web1
     run -0 q deploy --dry-run --at "$first" /config/app
-    matches "$output" '*warning: conf: it becomes readable again*--private*'
+    matches "$output" '*warning: conf: it stays closed*--modes*'
     fails 1 '*empty pattern*' q deploy --at "$first" --private '' /config/app
     run -0 q deploy -w 20 --at "$first" --private conf /config/app
     [[ $output != *warning* ]]
     prints v1 cat web1/conf
     prints 600 stat -c %a web1/conf
     run -0 q deploy -w 20 --at "$first" --private typo /config/app
-    matches "$output" "*conf: it becomes readable again*'typo' matches no file*"
+    matches "$output" "*conf: it stays closed*'typo' matches no file*"
+    prints 600 stat -c %a web1/conf
+    q deploy -w 20 --at "$first" --modes /config/app
     prints 644 stat -c %a web1/conf
 }
 

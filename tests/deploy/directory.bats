@@ -38,14 +38,83 @@ have_modes()
     have_modes key:666 script:777 dir:777
 }
 
-@test "from another directory, modes are copied, with a warning if one widens" {
-    files key:600
+@test "from another directory, only --modes opens an existing name, and the output names what stays closed" {
+    files key:600 script:640 becomes-dir:600
+    mkdir -m 700 "$T/new/"{dir,becomes-file}
     send
-    files key:644 fresh:666
-    fails 0 '*key: its mode widens from 600 to 644*' send --dry-run
+    rm -r "$T/new/"becomes-*
+    files key:644 script:755 fresh:666 becomes-file:644
+    chmod 755 "$T/new/dir"
+    mkdir -m 755 "$T/new/becomes-dir"
+    fails 0 '*key: it stays closed, with the mode 600 instead of 644; only --modes*' send --dry-run
+    fails 0 '*becomes-dir: it stays*becomes-file: it stays*dir: it stays*key: it stays*script: it stays*' send
+    have_modes key:600 script:750 fresh:666 dir:700 becomes-dir:700 becomes-file:600
+    fails 0 '*key: it stays closed*' q deploy --no-hosts "$T/new/key" /config/app/key
     have_modes key:600
-    fails 0 "*widens*--private '*.pem' matches no file*" send --private '*.pem'
-    have_modes key:644 fresh:666
+    send --modes
+    have_modes key:644 script:755 dir:755
+}
+
+@test "a local ACL may close an existing name, but opens it only with --modes" {
+    needs_root
+    chmod 755 "$T"
+    reads() { setpriv --reuid 1500 --regid 1500 --clear-groups quorumctl --server "unix:$T/1/sock" get "/config/app/$1"; }
+    files key:600 public:644
+    send
+    setfacl -m u:1500:r "$T/new/key"
+    setfacl -m u:1500:- "$T/new/public"
+    fails 0 '*key: it stays closed, without the ACL of the source*' send
+    fails 1 '*ACCESS*' reads key
+    fails 1 '*ACCESS*' reads public
+    closed=$(newest)
+    send --modes
+    reads key
+    open=$(newest)
+    q deploy --no-hosts --at "$closed" /config/app
+    fails 0 '*key: it stays closed*' q deploy --no-hosts --at "$open" /config/app
+    fails 1 '*ACCESS*' reads key
+}
+
+@test "--at opens a name only with --modes, be it by its mode, its owner or an ACL that has gone" {
+    needs_root
+    chmod 755 "$T"
+    reads() { setpriv --reuid 1500 --regid 1500 --clear-groups quorumctl --server "unix:$T/1/sock" get "/config/app/$1"; }
+    files mode:644 owner:600 group:640 acl:644
+    chown 1500 "$T/new/owner"
+    chgrp 1500 "$T/new/group"
+    q put -r "$T/new" /config/app
+    open=$(newest)
+    chown 0:0 "$T/new/"*
+    chmod 600 "$T/new/mode"
+    setfacl -m u:1500:- "$T/new/acl"
+    echo next | tee "$T/new/"*
+    q put -r "$T/new" /config/app
+    fails 0 '*acl: it stays*group: it stays*mode: it stays*owner: it stays*' q deploy --no-hosts --at "$open" /config/app
+    for name in mode owner group acl; do
+        prints x q get "/config/app/$name"
+        fails 1 '*ACCESS*' reads "$name"
+    done
+    q deploy --no-hosts --at "$open" --modes /config/app
+    for name in mode owner group acl; do
+        reads "$name"
+    done
+}
+
+@test "a name that a stopped deploy has closed stays closed in the next one" {
+    two_hosts
+    files old:644
+    send
+    files fresh:644
+    echo v2 >"$T/new/conf"
+    : >"$T/web1.slow"
+    start_ctl 1 deploy --batch 1 --canary web1 --private old --private fresh "$T/new" /config/app
+    DEPLOY=$!
+    wait_for 20 grep -x v2 "$T/web1"
+    end_process "$DEPLOY"
+    rm "$T/web1.slow"
+    fails 0 '*fresh: it stays closed*old: it stays closed*' send --dry-run
+    send
+    have_modes old:600 fresh:600
 }
 
 @test "a mistyped --private publishes and prints no secret, but a pattern may match nothing" {
@@ -66,7 +135,7 @@ have_modes()
     open=$(newest)
     fails 0 "*warning: --private*matches no file*" send --private '*.kye'
     send --private '*.key'
-    fails 1 '*nearly matches*' q deploy --no-hosts --at "$open" --private '*.kye' /config/app
+    fails 1 '*nearly matches*' q deploy --no-hosts --at "$open" --modes --private '*.kye' /config/app
     have_modes ssl/site.key:600
 }
 
@@ -122,7 +191,7 @@ have_modes()
     rm removed removed.key
     chmod 640 closes
     chmod 644 opens
-    run -0 send --dry-run --diff --private '*.key'
+    run -0 send --dry-run --diff --modes --private '*.key'
     matches "$output" $'*--- /dev/null\tcurrent\n+++ /config/app/added\tnew\n*\n+added\n*/closed/file is private*\n-v1\n+v2\n*\n+conf\n*\n-gone\n*'
     [[ $output != *-secret* && $output != *same* ]]
     prints v1 q get /config/app/conf

@@ -17,8 +17,10 @@ struct put_options {
      * pin would not hold that change back. Choose the modes and warn as put_modes.h says, and keep secrets as put_secrets_keep says. */
     bool is_deploy;
     bool allows_empty; /* a deploy may empty a submodule that is not checked out */
-    bool copies_modes; /* see put_modes.is_copied */
-    bool asks_git;     /* refuse the files that git ignores, unless a pattern covers them */
+    bool copies_modes; /* a deploy may open existing names further */
+    /* May be NULL, and may be filled later: the version of an unfinished deploy, before its rollback. Its names count as existing. */
+    const struct subtree *unfinished;
+    bool asks_git; /* refuse the files that git ignores, unless a pattern covers them */
     const char *const *publics;         /* such patterns, beside `privates` */
     const char *const *privates;        /* see put_modes.privates */
     const struct buffer *secrets;       /* if not NULL, the content of .qsecrets at the top */
