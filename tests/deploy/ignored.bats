@@ -29,7 +29,7 @@ secret() { echo sesame | install -D -m 644 /dev/stdin "$1"; }
     fails 1 '*git ignores .env and 1 more file;*--exclude*--private*--public*nothing was changed*' send
     run -1 send --dry-run --diff
     [[ $output != *sesame* ]]
-    fails 1 '*git ignores build/odd?x0aname;*' send --private .env
+    fails 1 '*git ignores build/odd\x0aname;*' send --private .env
     prints "$before" newest
     send --exclude .env --public build/
     fails 1 '*NO_NODE*' q stat /config/app/.env
