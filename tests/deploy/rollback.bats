@@ -131,7 +131,7 @@ begin_rollback()
     done
     fails 5 '*this version is kept*' q deploy --canary web1 --tolerate 100% --at "$good" /config/app
     prints 'one fresh' cat web1/conf
-    fails 0 '*warning: this changes /config/app/.qsecrets*' q restore --dry-run --at "$good" /config
+    fails 0 '*warning: the secrets in /config/app/.qsecrets stay*' q restore --dry-run --at "$good" /config
     run -0 q restore --at "$edit" /config/app/conf.qtmpl
     [[ $output != *warning* ]]
 }

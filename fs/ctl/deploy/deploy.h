@@ -39,6 +39,7 @@
  *     deploy_command                                 the options and the help
  *     deploy                                         connects, and carries out the machine's actions
  *     deploy_lock, deploy_write                      take the lock; send the change and the rollbacks
+ *     deploy_rotation                                refuses to bring old secrets back
  *     deploy_print, deploy_earlier                   tell the user; find the entries of a dead deploy
  *     deploy_stop                                    tells how to go on after a stop with batches
  *     deploy_hosts, deploy_changes                   name the hosts; read the history

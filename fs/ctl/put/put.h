@@ -14,7 +14,7 @@ struct put_options {
     bool deletes;                /* remove what `local` lacks */
     bool keeps_owners; /* nodes keep their owners, and new ones get those of their directory */
     /* Leave out the directories of version control systems, and change no directory with its own history setting, because a
-     * pin would not hold that change back. Choose the modes and warn as put_modes.h says, and keep secrets as put_secrets_keep says. */
+     * pin would not hold that change back. Choose the modes and warn as put_modes.h says. */
     bool is_deploy;
     bool allows_empty; /* a deploy may empty a submodule that is not checked out */
     bool copies_modes; /* a deploy may open existing names further */
@@ -37,6 +37,9 @@ bool put_open(struct ctl *ctl, const struct put_options *options, struct put **o
 void put_close(struct put *put); /* accepts NULL */
 
 Wire__Kind put_local_kind(const struct put *put);
+
+/* Returns the local nodes. */
+const struct subtree *put_source(const struct put *put);
 
 /* Compares ctl->path with the local nodes, and changes what differs. If `options` is NULL, only compares. `condition` is
  * as in struct plan. Sets *out_zxid to the transaction, or to 0 if there is none. Prints an error as plan_fail does.

@@ -10,7 +10,6 @@
 
 #include "fs/ctl/put/pem.h"
 #include "fs/ctl/put/put_modes.h"
-#include "fs/ctl/template/secrets.h"
 
 /* One call of put_secrets_check_keys. */
 struct search {
@@ -20,21 +19,6 @@ struct search {
     struct buffer data;
     struct omap *public_keys; /* those that others can read today; NULL until a file has a key */
 };
-
-void put_secrets_keep(const struct subtree *wanted, struct subtree *today)
-{
-    for (size_t i = 1; i < today->count; i++) {
-        struct subtree_node *node = &today->nodes[i];
-        if (!secrets_is_path(node->path) || subtree_is_dir(node) ||
-            subtree_find(wanted, node->path) != SUBTREE_NONE) {
-            continue;
-        }
-        size_t dir = subtree_find(wanted, today->nodes[node->parent].path);
-        if (dir != SUBTREE_NONE && subtree_is_dir(&wanted->nodes[dir])) {
-            node->is_unrecorded = true;
-        }
-    }
-}
 
 /* ---- who can read a node ---- */
 

@@ -1,14 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps a deploy from losing or publishing a secret by accident (docs/reference/copying.md, "Secrets and private keys").
+ * Keeps a deploy from publishing a private key by accident (docs/reference/copying.md, "Secrets and private keys").
  */
 #pragma once
 
 #include "fs/ctl/plan/plan.h"
-
-/* Marks each .qsecrets of `today` as unrecorded if `wanted` has its directory, but not the file. A plan then leaves it
- * alone. */
-void put_secrets_keep(const struct subtree *wanted, struct subtree *today);
 
 /* Prints an error and returns false if the plan of a local directory would let others read a private key that they cannot
  * read today. The files that match a pattern of `publics` are meant to be read. `watched` has the paths below the top that

@@ -20,7 +20,8 @@ struct restore_request {
     const struct omap *kept;  /* the paths that stay as they are (subtree.skipped); may be NULL */
     const char *const *excludes;      /* more of them (subtree.excludes); may be NULL */
     const char *const *past_excludes; /* if not NULL, these replace `excludes` in the past state */
-    bool may_remove; /* if the path did not exist at at_zxid, remove it instead of failing */
+    bool may_remove;    /* if the path did not exist at at_zxid, remove it instead of failing */
+    bool keeps_secrets; /* see SECRETS_STAY */
     bool is_dry_run;
     bool shows_modes; /* see struct plan */
     uint64_t
