@@ -43,7 +43,8 @@
  *     deploy_print, deploy_earlier                   tell the user; find the entries of a dead deploy
  *     deploy_stop                                    tells how to go on after a stop with batches
  *     deploy_hosts, deploy_changes                   name the hosts; read the history
- *     deploy_checks, deploy_templates, deploy_diff   examine a version
+ *     deploy_checks, deploy_diff                     examine a version
+ *     deploy_templates                               finds the mistakes in its templates
  *     deploy_secrets, deploy_values                  check .qsecrets; work out what each host gets
  *     deploy_sources                                 reads the templates and values of one watched path
  *     deploy_context                                 struct deploy

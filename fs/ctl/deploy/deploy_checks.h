@@ -14,6 +14,6 @@ bool deploy_check_history(struct deploy *deploy);
  * must have been surveyed. */
 plan_guard deploy_check_content;
 
-/* The last look before the transaction: checks -w and the secrets, and works out the values of each host. A dry run also
+/* The last look before the transaction: checks -w, the secrets and the templates, and works out the values of each host. A dry run also
  * plans its stages. `arg` is the deploy. */
 plan_review deploy_check_plan;

@@ -4,9 +4,12 @@
  */
 #pragma once
 
-#include "fs/ctl/core/rollout_table.h"
-#include "fs/ctl/plan/plan.h"
+#include "fs/ctl/deploy/deploy_context.h"
 
 /* Warns of the mistakes in the planned version that fail it on every host that renders it, of sections that match no
- * host of the table, and of tags and placeholders that would be installed as text. */
+ * host of the table, and of headings and placeholders that would be installed as text. */
 void deploy_warn_of_templates(const struct plan *plan, const struct rollout_table *table);
+
+/* Prints an error and returns false if a local source has a mistake with which hosts would install the wrong text, and report
+ * success. An earlier version passes. */
+bool deploy_check_templates(const struct deploy *deploy, const struct plan *plan);

@@ -1,0 +1,56 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# Templates and values that are certainly wrong fail a deploy (docs/reference/templates.md, "Mistakes").
+
+load ../lib/deploy
+load ../lib/templates
+
+# is_refused PATTERN [OPTION...]
+is_refused()
+{
+    local before
+    before=$(newest)
+    fails 1 "$1" send --no-hosts --dry-run "${@:2}" && fails 1 "$1*nothing was changed*" send --no-hosts "${@:2}" &&
+        prints "$before" newest
+}
+
+@test "a tag of Jinja fails a deploy, unless the template chooses its delimiters or is stored already" {
+    version sub/conf.qtmpl '{{ host }}\n# {%- if debug %}\nallow all\n# {% endif %}'
+    is_refused '*sub/conf.qtmpl:2: this is a tag of Jinja*qtmpl: [[ ]]*'
+    fails 1 '*tag of Jinja*' q deploy --no-hosts "$T/new/sub/conf.qtmpl" /config/conf.qtmpl
+    q put -r "$T/new" /config/app
+    stored=$(newest)
+    version conf.qtmpl '# qtmpl: {{ }}\n{{ host }} {% if a %}' plain '{% if a %}'
+    send --no-hosts
+    settle web1
+    prints 'web1 {% if a %}' cat web1/conf
+    q deploy -w 20 --at "$stored" /config/app
+    prints 'web1*allow all*' cat web1/sub/conf
+}
+
+@test "a template fails a deploy that would store it under a plain name" {
+    version conf.qtmpl '{{ host }}'
+    fails 1 '*conf.qtmpl: hosts would install this template unrendered*' q deploy --no-hosts "$T/new/conf.qtmpl" /config/conf
+    fails 1 '*NO_NODE*' q stat /config/conf
+    q deploy --no-hosts "$T/new/conf.qtmpl" /config/conf.qtmpl
+}
+
+@test "a secret named host fails a deploy once a template uses it" {
+    version login.qtmpl '{{ password }}'
+    send --no-hosts --secrets - <<<'{"password": "sesame", "host": "db.example.org"}'
+    version login.qtmpl '{{ password }} {{ host }}'
+    is_refused "*.qsecrets: the secret 'host' would replace*db_host*"
+    [[ $output != *example* ]]
+    send --no-hosts --secrets - <<<'{"password": "sesame"}'
+}
+
+@test "a section for one host that a later pattern overrides fails a deploy, in values and in secrets" {
+    version conf.qtmpl '{{ role }}' .qvalues '[db1]\nrole = primary\n[db*]\nrole = replica'
+    is_refused "*.qvalues: db1 never gets the value of 'role'*put [db*] before [db1]*"
+    version conf.qtmpl '{{ role }}' .qvalues '[db*]\nrole = replica\n[db1]\nrole = primary'
+    echo '{"db1": {"key": "sesame-1"}, "*": {"key": "sesame-2"}}' >"$T/secrets"
+    is_refused "*.qsecrets: db1 never gets the value of 'key'*" --secrets "$T/secrets"
+    [[ $output != *sesame* ]]
+    send --no-hosts
+}
