@@ -23,6 +23,7 @@ enum err read_rollout(struct read *read)
         read->answer.reports = page->reports;
         read->answer.allowed_zxid = page->allowed_zxid;
         read->answer.fallback_zxid = page->fallback_zxid;
+        read->answer.is_bystander = page->is_bystander;
         read->answer.next_cookie = page->next_cookie;
         read->answer.end = page->next_cookie == 0;
     }

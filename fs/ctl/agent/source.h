@@ -23,6 +23,7 @@ struct source {
     bool is_awaited;          /* a step of a rollback has pinned this host */
     bool is_repair;           /* the deploy must learn when this host begins to apply its change */
     bool has_batches;         /* a pin with batches applies to the path, or to one of its links */
+    bool is_bystander;        /* the reports of this agent do not count in a deploy */
     bool is_held; /* pinned_zxid is the version that the host runs, and not that of the pin */
 
     /* The last version that source_fetch has returned. */

@@ -95,7 +95,7 @@ static enum err await_end(struct ctl *ctl, uint64_t wait_ms, struct holder *hold
     enum err err = ERR_OK;
 
     for (unsigned polls = 0; err == ERR_OK; polls++) {
-        err = rollout_read(ctl, 0, /* all_reports */ false, &table);
+        err = rollout_read(ctl, 0, /* flags */ 0, &table);
         const Wire__Rollout *row = err == ERR_OK ? find_deploy(&table) : NULL;
         bool was_shown = holder->lock_zxid != 0 && holder->lock_zxid != UINT64_MAX;
         meet(row, wait_ms, holder);
@@ -126,7 +126,7 @@ static enum err await_grant(struct ctl *ctl, uint64_t ino, uint64_t ticket, uint
             &answer);
         bool is_queued = err == ERR_OK && answer->queued;
         ctl_free(answer);
-        if (!is_queued || (err = rollout_read(ctl, 0, /* all_reports */ false, &table)) != ERR_OK) {
+        if (!is_queued || (err = rollout_read(ctl, 0, /* flags */ 0, &table)) != ERR_OK) {
             break;
         }
         const Wire__Rollout *row = find_deploy(&table);

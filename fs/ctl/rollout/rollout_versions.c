@@ -123,7 +123,7 @@ static enum err show_table(struct ctl *ctl, const struct rollout_table *table, j
 void rollout_print_versions(struct ctl *ctl, json_t *json)
 {
     struct rollout_table table = {.row_count = 0};
-    enum err err = rollout_read(ctl, 0, /* all_reports */ true, &table);
+    enum err err = rollout_read(ctl, 0, ROLLOUT_ALL_REPORTS, &table);
 
     if (err == ERR_OK && json != NULL) {
         OBJECT_ADD(json, FIELD("versions", json_array()));

@@ -37,6 +37,7 @@ struct tree_rollout_page {
     Wire__HostReport **reports;
     uint64_t allowed_zxid;
     uint64_t fallback_zxid;
+    bool is_bystander;
     uint64_t next_cookie; /* 0 on the last page */
 };
 
