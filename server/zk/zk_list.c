@@ -58,8 +58,8 @@ static size_t stat_bytes(const struct zk_listing *listing)
 static enum err begin_answer(struct replica *replica, struct zk_listing *listing,
                              const struct node_attr *dir)
 {
-    struct jute_out head =
-        zk_header_begin(&listing->packet, listing->call->xid, zk_applied(replica), ZK_OK);
+    struct jute_out head = zk_header_begin(&listing->packet, listing->call->xid,
+                                           zk_shown(replica, listing->client), ZK_OK);
     struct jute_out trailer = {.buffer = &listing->trailer};
 
     jute_put_int(&head, (int32_t)dir->children);
@@ -186,7 +186,7 @@ static void begin_sending(struct replica *replica, struct zk_listing *listing)
     struct buffer *packet = &listing->packet;
 
     put_be32(packet->data, (uint32_t)(packet->len - 4));
-    put_be64(packet->data + ZK_HEADER_ZXID_AT, zk_applied(replica));
+    put_be64(packet->data + ZK_HEADER_ZXID_AT, zk_shown(replica, listing->client));
     zk_count_sent(replica, listing->client, packet->len);
     listing->unsent = packet->len;
     listing->is_sending = true;
@@ -257,13 +257,13 @@ static void answer(struct replica *replica, struct zk_listing *listing, enum err
     struct jute_out out = {.buffer = &listing->packet};
 
     if (err == ERR_OK) {
-        put_be64(listing->packet.data + ZK_HEADER_ZXID_AT, zk_applied(replica));
+        put_be64(listing->packet.data + ZK_HEADER_ZXID_AT, zk_shown(replica, listing->client));
     } else if (err == ERR_MEMORY || err == ERR_TOO_BIG) {
         out.err = err;
     } else {
         zk_log_failed_read(replica, listing->client, /* path */ NULL, err);
-        out = zk_header_begin(&listing->packet, listing->call->xid, zk_applied(replica),
-                              zk_code_of(err));
+        out = zk_header_begin(&listing->packet, listing->call->xid,
+                              zk_shown(replica, listing->client), zk_code_of(err));
     }
     zk_answer_send(replica, listing->client, &out);
 }

@@ -89,6 +89,18 @@ bool tree_session_is_pending(const struct tree *tree, const struct tree_session 
            (tree->move.importer != 0 || session->imported < tree->move.began);
 }
 
+static bool has_not_returned(const struct tree_session *session)
+{
+    return session->imported != 0 && session->epoch == 0;
+}
+
+bool tree_session_has_not_returned(struct tree *tree, uint64_t id)
+{
+    struct tree_session session;
+
+    return tree_session_get(tree, id, &session) && has_not_returned(&session);
+}
+
 bool tree_move_lacks(struct tree *tree, uint64_t id, uint64_t zxid_seen, uint64_t *out_zxid)
 {
     const struct move *move = &tree->move;
@@ -101,7 +113,7 @@ bool tree_move_lacks(struct tree *tree, uint64_t id, uint64_t zxid_seen, uint64_
     }
     *out_zxid = move->logged_zxid;
     if (tree_session_get(tree, id, &session)) {
-        return session.imported != 0 && session.epoch == 0;
+        return has_not_returned(&session);
     }
     /* The files may lack the session itself. A later zxid is one of ours. */
     return zxid_seen < tree_zookeeper_zxid(tree, move->began);
