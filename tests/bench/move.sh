@@ -84,7 +84,7 @@ for nodes in "$@"; do
     row "$nodes nodes of 100 bytes" seconds "cpu s" "peak MiB"
     "$PYTHON" tests/bench/snapshot.py "$T/files" "$nodes"
     new_replica
-    move "import --files" import --files "$T/files" /
+    move "import --files" import --stale --files "$T/files" /
     move "export --files" export --files "$T/back" /
     start_peer "ZooKeeper loads what was exported" "$T/back"
     new_replica

@@ -186,7 +186,7 @@ is_special()
         -Dzookeeper.snapshot.compression.method=snappy)
     run -1 ctl 1 export --files "$T/back" /app
     says "export into a new directory"
-    ctl 1 import --files "$T/back" /again
+    ctl 1 import --stale --files "$T/back" /again
     is_special /again
     zookeeper_config 1 1 "$(free_ports 1)"
     mv "$T/back/version-2" "$T/zookeeper1/data/"
@@ -197,7 +197,7 @@ is_special()
     # Import a backup that consists of one compressed snapshot and no log.
     mkdir "$T/backup"
     cp "$T/zookeeper1/data/version-2/"snapshot.*.snappy "$T/backup"
-    ctl 1 import --files "$T/backup" /again /saved
+    ctl 1 import --stale --files "$T/backup" /again /saved
     same_trees "$OURS" /app "$OURS" /saved stamps
 }
 

@@ -55,7 +55,7 @@ guide() { run_guide_block "$1" 1 "s/0.0.0.0:2181/$SERVERS/; s/chown -R zookeeper
         echo "seed $seed"
         start_peer
         py move busy "$SERVERS" "$T/state" "${ZOOKEEPER_PIDS[1]}" "$seed"
-        ctl 1 import --current --files "$T/1/zookeeper" /
+        ctl 1 import --files "$T/1/zookeeper" /
         listen_at "$SERVERS"
         py move view "$SERVERS" "$T/state" >"$T/ours"
         stop_replica 1

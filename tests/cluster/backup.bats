@@ -188,17 +188,18 @@ tree_of()
     [ ! -e "$T/1/data/saved" ]
 }
 
-@test "a replica without a majority saves with a warning, also after a restart, and not with --current" {
+@test "a replica without a majority saves only with --stale, also after a restart" {
     start_ensemble 2
     ctl 1 create /a acknowledged
     run -0 ctl 2 snapshot save --current "$T/good"
     [ -z "$output" ]
     kill_replica 1
-    refuses 1 '*not saved*no majority*' ctl 2 --timeout 3 snapshot save --current "$T/old"
+    refuses 1 '*not saved*no majority*--stale*' ctl 2 --timeout 3 snapshot save "$T/old"
+    fails 2 '*exclude each other*' ctl 2 snapshot save --stale --current "$T/old"
     [ ! -e "$T/old" ]
     stop_replica 2
     start_replica 2
     logs 2 event=serving_stale
-    refuses 0 '*warning*no majority*' ctl 2 --timeout 3 snapshot save "$T/old"
+    refuses 0 '*warning*no majority*' ctl 2 --timeout 3 snapshot save --stale "$T/old"
     zgrep -aq acknowledged "$T/old"
 }

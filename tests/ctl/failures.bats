@@ -83,7 +83,7 @@ q() { ctl 1 --json "$@"; }
     is_true '.complete == false' "$T/out"
     q create /a x
     q export --files "$T/whole" /a
-    fails_as CONFIG without_key import --files "$T/whole" /a
+    fails_as CONFIG without_key import --stale --files "$T/whole" /a
     not q rm /none /a /other >"$T/out"
     jq -es 'map(.error) == ["NO_NODE", null, "NO_NODE"]' "$T/out"
 }

@@ -19,7 +19,7 @@ visit() { READ_ONLY=1 zk_connect 1 "$(zk_files "$1")" "$2"; }
 @test "a read-only visit leaves a returning client its zxid, and so its session" {
     SETTINGS='zk_read_only = true' start_ensemble 2
     zk_files "$T/files" $ZXID $ONE=600000 $TWO=600000 $AHEAD=600000 /one=$ONE /two=$TWO
-    ctl 1 import --files "$T/files" /
+    ctl 1 import --stale --files "$T/files" /
     prints "$(zk_files $TWO)" zk_connect 1 "$(zk_files $TWO)" $ZXID
     stop_replica 2
     wait_for 60 prints '0x*' visit $ONE $ZXID

@@ -78,7 +78,7 @@ note_history()
     q snapshot save "$T/snapshot"
     note restore:snapshot "$T/snapshot" /config/app /restored
     note export --files "$T/exported" /config/app
-    note import --dry-run --files "$T/exported" / /imported
+    note import --dry-run --stale --files "$T/exported" / /imported
     note import:give-up --give-up
 }
 

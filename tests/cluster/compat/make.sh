@@ -63,7 +63,7 @@ move_sessions()
 {
     python3 tests/lib/zk_files.py "$T/zookeeper" 0x300000020 0x100000012340000=600000 0xff00000012340000=600000 \
         /moved /moved/one=0x100000012340000 /moved/high=0xff00000012340000
-    ctl 1 import --files "$T/zookeeper" /
+    ctl 1 import --stale --files "$T/zookeeper" /
 }
 
 # leave_open NAME: leaves a file of which a timed publish has stored a part.
