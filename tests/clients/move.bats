@@ -33,7 +33,6 @@ start_peer()
 {
     start_zookeeper_server 1
     wait_for 120 zookeeper_serves "$SERVERS"
-    four_letters "$SERVERS" srvr >"$T/1/srvr"
 }
 
 stop_peer() { end_process "${ZOOKEEPER_PIDS[1]}"; }
@@ -93,7 +92,8 @@ ask_lock()
     guide move-back
     ask_lock
     [ "$STATE" = "$before" ]
-    not grep quorumfs "$T/1/srvr"
+    run -0 four_letters "$SERVERS" srvr
+    [[ $output != *quorumfs* ]]
     echo release >&"${LOCK[1]}"
     wait "$pid"
 }

@@ -79,6 +79,7 @@ note_history()
     note restore:snapshot "$T/snapshot" /config/app /restored
     note export --files "$T/exported" /config/app
     note import --dry-run --stale --files "$T/exported" / /imported
+    note import:last-logged --last-logged --files "$T/exported"
     note import:give-up --give-up
 }
 

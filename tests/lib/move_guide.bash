@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Runs the blocks of docs/using/migration.md: `load ../lib/move_guide`. The host zkI is the folder $T/I, with the replica's
-# conf and sock, ZooKeeper's dataDir `zookeeper`, and its answer to srvr in the file `srvr`. The test defines
+# conf and sock, and ZooKeeper's dataDir `zookeeper`. The test defines
 # `systemctl_everywhere ARGUMENTS`, which is called once all hosts have asked for that.
 
 load ../lib/blocks
@@ -14,7 +14,6 @@ write_host_commands()
     write_command ssh 'export HOST=$T/${1#zk}; command=${*:2}
         command=${command//\/etc\/quorumfs\/quorumd.conf/$HOST/conf}
         exec sh -c "${command//\/var\/lib\/zookeeper/$HOST/zookeeper}"'
-    write_command nc 'cat >/dev/null; cat "$T/${1#zk}/srvr"'
     write_command quorumctl 'exec "$QUORUMFS_BIN/quorumctl" --server "unix:${HOST:-$T/1}/sock" "$@"'
     write_command systemctl 'echo "$*" >"$HOST/asks"; while [ -e "$HOST/asks" ]; do sleep 0.02; done # poll'
 }

@@ -80,11 +80,8 @@ ephemerals()
 # moves_by BLOCK KIND: the application runs through a block of the guide, after which servers of that kind answer.
 moves_by()
 {
-    local i before
+    local before
     wait_for 60 read_roles
-    for i in 1 2 3; do
-        echo "Mode: $(server_mode "$i")" >"$i/srvr"
-    done
     before=$(ephemerals)
     [ -n "$before" ]
     run_guide_block "$1" 3

@@ -2,6 +2,7 @@
 #
 # `zk_files.py DIR ZXID ITEM...` writes a ZooKeeper snapshot into DIR. An item is a session, ID=TIMEOUT_MS, or a node, PATH
 # or PATH=OWNER. The nodes date from 2023, and their czxids count from 1.
+# `zk_files.py --log DIR FIRST LAST` writes a log, in which each of these zxids creates /nZXID.
 # `zk_files.py ID` prints the session with ZooKeeper's password, as zk_connect.py takes it.
 import os
 import struct
@@ -35,7 +36,19 @@ def write(folder, zxid, *items):
         file.write(data + struct.pack('>q', zlib.adler32(data)) + text('/'))
 
 
-if len(sys.argv) == 2:
+def write_log(folder, first, last):
+    data = b'ZKLG' + struct.pack('>iq', 2, 0)
+    for zxid in range(first, last + 1):
+        entry = struct.pack('>qiqqi', 1, 0, zxid, 17 * 10**11, 1) + text(f'/n{zxid:x}') + text('')
+        entry += struct.pack('>ii', 1, 31) + text('world') + text('anyone') + struct.pack('>?i', False, -1)
+        data += struct.pack('>qi', zlib.adler32(entry), len(entry)) + entry + b'B'
+    with open(f'{folder}/log.{first:x}', 'wb') as file:
+        file.write(data)
+
+
+if sys.argv[1] == '--log':
+    write_log(sys.argv[2], int(sys.argv[3], 0), int(sys.argv[4], 0))
+elif len(sys.argv) == 2:
     print((struct.pack('>Qi', int(sys.argv[1], 0), 16) + password(int(sys.argv[1], 0))).hex())
 else:
     write(*sys.argv[1:])
