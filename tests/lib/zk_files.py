@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# `zk_files.py DIR ZXID ITEM...` writes a ZooKeeper snapshot into DIR. An item is a session, ID=TIMEOUT_MS, or a node, PATH
+# `zk_files.py DIR ZXID ITEM...` writes a ZooKeeper snapshot into DIR. An item is a session, ID=TIMEOUT_MS, a range of sessions, FIRST-LAST=TIMEOUT_MS, or a node, PATH
 # or PATH=OWNER. The nodes date from 2023, and their czxids count from 1.
 # `zk_files.py --log DIR FIRST LAST` writes a log, in which each of these zxids creates /nZXID.
 # `zk_files.py ID` prints the session with ZooKeeper's password, as zk_connect.py takes it.
@@ -24,7 +24,8 @@ def password(session):
 
 def write(folder, zxid, *items):
     pairs = [(item + '=0').split('=')[:2] for item in items]
-    sessions = [struct.pack('>Qi', int(name, 0), int(value)) for name, value in pairs if name[0] != '/']
+    ranges = [([int(end, 0) for end in name.split('-')], int(value)) for name, value in pairs if name[0] != '/']
+    sessions = [struct.pack('>Qi', session, value) for ends, value in ranges for session in range(ends[0], ends[-1] + 1)]
     nodes = [('', 0)] + [(name, int(value, 0)) for name, value in pairs if name[0] == '/']
     data = b'ZKSN' + struct.pack('>iqi', 2, -1, len(sessions)) + b''.join(sessions) + struct.pack('>i', 0)
     for czxid, (path, owner) in enumerate(nodes):

@@ -48,6 +48,9 @@ bool migrate_check(struct migration *migration)
         check_source(&task);
     }
     migrate_task_done(&task);
+    if (!migrate_is_stopped(migration)) {
+        migrate_sessions_check(migration);
+    }
     if (migration->is_closed && !migration->was_empty) {
         migrate_find_stale(migration);
     }

@@ -14,12 +14,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
 
-/* The address space to reserve. It cannot be much larger, because some arm64 kernels give a process only 512 GiB. */
-#define ADDRESSES      (sizeof(size_t) > 4 ? (size_t)1 << 37 : (size_t)1 << 30)
+/* The most address space to reserve. It cannot be much larger, because some arm64 kernels give a process only 512 GiB. */
+#define ADDRESSES_MAX  (sizeof(size_t) > 4 ? (size_t)1 << 37 : (size_t)1 << 30)
 #define GROWTH         (16u * 1024 * 1024)
 #define ALIGNMENT      16u
 #define USES_PER_CHECK 64u /* calls of scratch_use between two measurements of memory */
@@ -39,6 +41,22 @@ int scratch_open_unlinked(const char *dir)
     return file;
 }
 
+bool scratch_has_address_limit(void)
+{
+    struct rlimit limit;
+
+    return getrlimit(RLIMIT_AS, &limit) == 0 && limit.rlim_cur / 2 < ADDRESSES_MAX;
+}
+
+/* Under `ulimit -v`, half of the addresses are left for the rest of the program. */
+static size_t wanted_addresses(void)
+{
+    struct rlimit limit = {.rlim_cur = RLIM_INFINITY};
+
+    (void)getrlimit(RLIMIT_AS, &limit);
+    return (size_t)MIN(limit.rlim_cur / 2, ADDRESSES_MAX) / GROWTH * GROWTH;
+}
+
 static enum err begin(struct scratch *scratch)
 {
     const char *dir = getenv("TMPDIR");
@@ -47,13 +65,15 @@ static enum err begin(struct scratch *scratch)
     if (file < 0) {
         return err_from_errno(errno);
     }
+    size_t addresses = wanted_addresses();
     void *bytes =
-        mmap(NULL, ADDRESSES, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, file, 0);
+        mmap(NULL, addresses, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, file, 0);
     if (bytes == MAP_FAILED) {
         (void)close(file);
         return ERR_MEMORY;
     }
     scratch->bytes = bytes;
+    scratch->addresses = addresses;
     scratch->file = file;
     scratch->statm = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
     return ERR_OK;
@@ -66,12 +86,12 @@ enum err scratch_take(struct scratch *scratch, size_t len, void **out)
     if (err != ERR_OK) {
         return err;
     }
-    if (len > ADDRESSES - scratch->len - ALIGNMENT) {
-        return ERR_NO_SPACE;
+    if (len > scratch->addresses - scratch->len) {
+        return ERR_MEMORY;
     }
     len = (len + ALIGNMENT - 1) / ALIGNMENT * ALIGNMENT;
     if (scratch->len + len > scratch->room) {
-        size_t more = len > GROWTH ? len : GROWTH;
+        size_t more = MIN(MAX(len, GROWTH), scratch->addresses - scratch->room);
         /* Reserve the disk space now: touching an unbacked page on a full disk raises SIGBUS. */
         int error = posix_fallocate(scratch->file, (off_t)scratch->room, (off_t)more);
         if (error != 0) {
@@ -131,7 +151,7 @@ void scratch_use(struct scratch *scratch)
 void scratch_done(struct scratch *scratch)
 {
     if (scratch->bytes != NULL) {
-        (void)munmap(scratch->bytes, ADDRESSES);
+        (void)munmap(scratch->bytes, scratch->addresses);
         (void)close(scratch->file);
         if (scratch->statm >= 0) {
             (void)close(scratch->statm);

@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -14,17 +15,18 @@
 #define SCRATCH_RESIDENT_BYTES_MAX (32u * 1024 * 1024) /* approximate limit of resident pages */
 
 struct scratch {
-    uint8_t *bytes; /* NULL until the first allocation */
-    size_t len;     /* bytes allocated */
-    size_t room;    /* size of the file */
+    uint8_t *bytes;   /* NULL until the first allocation */
+    size_t len;       /* bytes allocated */
+    size_t room;      /* size of the file */
+    size_t addresses; /* size of the mapping; len <= room <= addresses */
     int file;
     int statm;
     unsigned uses; /* calls of scratch_use since memory was last measured */
 };
 
 /* Allocates `len` uninitialised bytes, which are aligned for any type and valid until scratch_done. If `len` is a
- * multiple of 16, the next allocation follows without a gap. Fails with ERR_NO_SPACE if the disk or the arena is full,
- * with ERR_MEMORY if the file cannot be mapped, or with another disk error. */
+ * multiple of 16, the next allocation follows without a gap. Fails with ERR_NO_SPACE if the disk is full,
+ * with ERR_MEMORY if the arena lacks addresses, or with another disk error. */
 enum err scratch_take(struct scratch *scratch, size_t len, void **out);
 
 /* Like scratch_take, but also copies `bytes` into the new space. */
@@ -40,6 +42,9 @@ void scratch_use(struct scratch *scratch);
 
 /* Returns the size of this process's resident file-backed memory in bytes, or 0 if the size is unknown. */
 size_t scratch_resident_bytes(const struct scratch *scratch);
+
+/* True if `ulimit -v` makes the arena smaller than usual. */
+bool scratch_has_address_limit(void);
 
 void scratch_done(struct scratch *scratch);
 
