@@ -90,6 +90,7 @@ tree_of()
     ctl 1 create /a x
     ctl 1 snapshot save --with-keys "$T/good"
     [[ $(ctl 1 snapshot show "$T/good") == *"nodes 2"*"has_keys 1"* ]]
+    gives '.nodes == 2 and .has_keys == true and (.lineage | length) == 32' ctl 1 --json snapshot show "$T/good"
     ctl 1 snapshot save - | cmp -n 10 "$T/good" -
     head -c 300 "$T/good" >"$T/cut"
     head -c -1 "$T/good" >"$T/shorter"

@@ -16,7 +16,7 @@ load ../lib/slow_sync
 
 RECORDED=$BATS_TEST_DIRNAME/json.txt
 # These print no JSON of their own, except for errors.
-WITHOUT_JSON=(help join lock run setup snapshot)
+WITHOUT_JSON=(help join lock run setup)
 
 # shape NAME: notes a line `NAME .PATH TYPE` for each value of the input. NAME is the command, or COMMAND:CASE.
 shape()
@@ -76,6 +76,7 @@ note_history()
     STATUS=1 note diff --at "$ZXID" /config
     note restore --at "$ZXID" /config/file
     q snapshot save "$T/snapshot"
+    note snapshot:show show "$T/snapshot"
     note restore:snapshot "$T/snapshot" /config/app /restored
     note export --files "$T/exported" /config/app
     note import --dry-run --stale --files "$T/exported" / /imported
