@@ -137,7 +137,7 @@ number() { grep -oE "[0-9]+ $1" "$T/out" | cut -d' ' -f1; }
 
 @test "an import reports unreadable nodes and suggests --auth" {
     run -1 ctl 1 import "zk://$ZOOKEEPER/app"
-    says "ZooKeeper: permission denied: no permission to read the node or its whole ACL: use --auth (ACCESS)"
+    says "ZooKeeper: permission denied: no permission to read the node or its whole ACL: use --auth-file (ACCESS)"
     says "not complete; to continue, run the command again with --merge"
     ctl 1 import "${AUTH[@]}" --merge "zk://$ZOOKEEPER/app"
     same_trees "$ZOOKEEPER" /app "$OURS" /app
@@ -210,7 +210,7 @@ is_special()
     # The import fails if any node is unreadable.
     ctl 1 import "${proofs[@]}" "${AUTH[@]}" "zk://127.0.0.1:1,127.0.0.1:2,127.0.0.1:3,$ZOOKEEPER/app"
     run -1 ctl 1 import --merge --auth digest "zk://$ZOOKEEPER/app"
-    says "--auth needs SCHEME:PROOF (INVALID)"
+    says "needs the form SCHEME:PROOF (INVALID)"
 }
 
 # nodes_at I N: replica I has more than N nodes, so the import is under way.
