@@ -61,7 +61,7 @@ listed() { sed -n 's/^server \(.*\);/\1/p' "$COPY/.upstream" | xargs; }
     ln -s "$T/local" link
     touch $'two\nlines'
     echo 10.0.0.1:80 >good
-    in_background "$QUORUMFS_BIN/quorumctl" watch --install "$COPY" --permissions host \
+    in_background "$QUORUMFS_BIN/quorumctl" watch --install "$COPY" \
         --check 'quorumfs-backends nginx web' "$A/web" >"$T/agent.log" 2>&1
     for plant in true "ln -s $T/local" "ln -s $T" 'mkdir -m 0' 'install -m 0 port' 'install -m 4777 port' true; do
         rm -rf .upstream

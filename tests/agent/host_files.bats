@@ -33,7 +33,7 @@ has() { prints "$1" stat -c '%a %u:%g' "$T/etc/$2"; }
 # own NAME OPTION...: gives the host a file, with the options of install(1).
 own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 
-@test "with permissions = host, names keep their permissions, also in the check and after a removal" {
+@test "by default, names keep their permissions, also in the check and after a removal" {
     needs_root
     mkdir "$T/new/db"
     touch "$T"/new/db/{hba,fresh}
@@ -43,7 +43,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     own db/hba -m 640 -o 56 -g 78
     setfacl -m u:90:r "$T/etc/db/hba"
     before=$(getfacl -pn "$T"/etc/{,db,db/hba})
-    settle 'permissions = host' "check = getfacl -pn $T/etc/ $T/etc/db $T/etc/db/hba >seen; true"
+    settle "check = getfacl -pn $T/etc/ $T/etc/db $T/etc/db/hba >seen; true"
     prints "$before" cat seen
     has '644 12:34' db/fresh
     mv new/db .
@@ -88,7 +88,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     own conf -m 600
     own secret -m 640 -g 34
     setfattr -n user.note -v kept "$T/etc/conf"
-    settle 'check = cd "$QUORUMFS_DIR" && cat conf >next && mv next secret' 'exec = ! grep bad etc/conf'
+    settle 'permissions = tree' 'check = cd "$QUORUMFS_DIR" && cat conf >next && mv next secret' 'exec = ! grep bad etc/conf'
     grep "warning: $T/etc/conf .*600 -> 644.*permissions = host" log
     run -3 deploy bad
     echo v2 >new/conf
@@ -109,7 +109,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     upload
     own conf -m 600
     own other
-    configure 'check = touch ran'
+    configure 'permissions = tree' 'check = touch ran'
     prints "*replace $T/etc/conf; the host's own; mode 600 -> 644; 'permissions = host' would keep the host's*create *leave   $T/etc/other*" \
         quorumctl watch --file watch.conf --dry-run
     gives '.files | length == 6' quorumctl --json watch --file watch.conf --dry-run

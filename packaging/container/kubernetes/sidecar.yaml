@@ -44,7 +44,7 @@ spec:
             - |
               install -m 600 /dev/null /tmp/values
               install -m 600 /secrets/* /tmp
-              exec quorumctl --server "$SERVERS" --key /tmp/agent.key watch --install /config/shop --permissions host \
+              exec quorumctl --server "$SERVERS" --key /tmp/agent.key watch --install /config/shop \
                   --state /tmp/state --values /tmp/values --check "$CHECK" --exec ': >/tmp/installed' /config/shop
           # The application starts when this probe has passed.
           startupProbe:
