@@ -49,7 +49,8 @@ def start_deploy(run: Path, cleanup: contextlib.ExitStack) -> None:
     (checkout / 'nginx.conf').write_text('worker_processes 2;\n')
     subprocess.run([*ctl, 'deploy', '--no-hosts', checkout, PATH], check=True, stdout=subprocess.DEVNULL)
     for host in HOSTS:
-        cleanup.enter_context(in_background([*ctl, 'watch', '--name', host, '--install', f'{run}/{host}', '--health', 'true', PATH]))
+        cleanup.enter_context(in_background([*ctl, 'watch', '--name', host, '--install', f'{run}/{host}', '--state', f'{run}/{host}.state',
+                                             '--health', 'true', PATH]))
     subprocess.run([*ctl, 'rollout', 'wait', '-w', '60', '--hosts', str(len(HOSTS)), PATH], check=True, stdout=subprocess.DEVNULL)
     (checkout / 'nginx.conf').write_text('worker_processes 4;\n')
     cleanup.enter_context(in_background(

@@ -390,3 +390,45 @@ SCRIPT
     prints good cat loaded
     grep -r mistyped state/watch/replaced
 }
+
+# bare PLACE OPTION...: starts an agent that names no state, and waits until it has installed the tree.
+bare()
+{
+    # shellcheck disable=SC2086 # several words
+    in_background ${AS:-} quorumctl --server "unix:$T/1/sock" watch --name "$1" --install "$T/$1" "${@:2}" /config/app 2>>"$T/$1.log"
+    wait_for 20 cmp "$T/new/conf" "$T/$1/conf"
+    q rollout wait -w 20 /config/app
+}
+
+@test "an agent that names no state keeps the originals, and remembers what it has installed" {
+    own conf
+    touch "$T/new/dropped"
+    upload
+    bare other
+    bare etc
+    end_process $!
+    prints mine cat "$(sed -n 's/.*saved as //p' "$T/etc.log")"
+    rm "$T/new/dropped"
+    echo v2 >"$T/new/conf"
+    upload
+    prints "*remove  $T/etc/dropped*" q watch --dry-run --install "$T/etc" /config/app
+    bare etc
+    wait_for 20 test ! -e "$T/etc/dropped"
+}
+
+@test "a user's default state is in the home directory, and without one the agent replaces nothing" {
+    needs_root
+    local user='setpriv --reuid 54321 --regid 54321 --clear-groups env -u XDG_STATE_HOME'
+    own conf
+    install -d -o 54321 "$T/home" "$T/etc"
+    chown 54321 "$T/etc/conf"
+    chmod 755 "$T" "$T/1"
+    cp "$QUORUMFS_BIN/quorumctl" "$T"
+    # shellcheck disable=SC2086 # several words
+    as_user() { $user "$@" "$T/quorumctl" --server "unix:$T/1/sock" watch --install "$T/etc" /config/app; }
+    fails 2 '*no home directory*--state*' as_user -u HOME
+    fails 1 "*cannot use the directory /none/.local/state/*'state'*" as_user HOME=/none
+    prints mine cat "$T/etc/conf"
+    AS="$user HOME=$T/home PATH=$T:/usr/bin" bare etc
+    prints mine cat "$T"/home/.local/state/quorumfs-watch/etc-*/watch/replaced/conf
+}
