@@ -432,3 +432,90 @@ bare()
     AS="$user HOME=$T/home PATH=$T:/usr/bin" bare etc
     prints mine cat "$T"/home/.local/state/quorumfs-watch/etc-*/watch/replaced/conf
 }
+
+# Does all that vim, Emacs and git do to a directory without changing one of its files.
+look_around()
+{
+    local top=${WATCHED:-/config/app}
+    for name in .conf.swp .conf.swx '#conf#' .git/refs/tags/v1 sub/.hg/store sub/.x.swo "$@"; do
+        q create -p "$top/$name" "$RANDOM"
+    done
+    ln -s me@host.1 "$T/a$top/.#conf"
+    q mv "$top/.conf.swx" "$top/.conf.swo"
+    q rm "$top/.conf.swo"
+}
+
+# recorder NAME OPTION...: starts an agent that appends a line to $T/NAME.runs for each command.
+recorder()
+{
+    start_ctl 1 watch -d 0 --name "$1" --check "echo check >>$T/$1.runs; ! grep -rs bad \"\$QUORUMFS_DIR\"" \
+        --exec "ls -A \"\$QUORUMFS_DIR\" 2>&- | xargs echo exec >>$T/$1.runs" "${@:2}" "${WATCHED:-/config/app}"
+    wait_for 20 grep exec "$T/$1.runs"
+}
+
+has_run() { prints "$2" grep -c . "$T/$1.runs"; }
+
+@test "editors, version control and excluded names cause no command, but a report" {
+    mount_tree a 1
+    q create --dir /config/app/sub
+    recorder install --install "$T/etc" --exclude '*.log' --exclude /cache/
+    recorder copy -r
+    recorder no-copy -r --no-copy
+    recorder children
+    q rollout wait -w 20 -n 4 /config/app
+    look_around
+    q rollout wait -w 20 -n 4 /config/app
+    for name in install copy no-copy children; do
+        has_run $name 2
+    done
+    q create -p /config/app/cache/x.qtmpl 1
+    q create /config/app/sub/error.log 1
+    wait_for 20 gives ".hosts[] | select(.host == \"install\").running_zxid >= $(newest)" q --json rollout status --long /config/app
+    has_run install 2
+    q set /config/app/conf v2
+    wait_for 20 has_run install 4
+    prints 'exec conf sub' tail -n 1 "$T/install.runs"
+    prints "$T/etc/conf" find "$T/etc" ! -type d
+}
+
+@test "a swap file gets a refused version no further try" {
+    mount_tree a 1
+    q create --dir /config/app/sub
+    recorder web --install "$T/etc" --exclude '*.log'
+    q set /config/app/conf bad
+    run -3 q rollout wait -w 20 /config/app
+    before=$(<"$T/web.runs")
+    look_around error.log
+    run -3 q rollout wait -w 20 /config/app
+    prints "$before" cat "$T/web.runs"
+}
+
+@test "without a history, and with --once, only a change of the agent's own files counts" {
+    mount_tree a 1
+    WATCHED=/plain
+    q create -p /plain/sub/conf v1
+    recorder web -r
+    start_ctl 1 watch --once -r -d 0 --since "$(field czxid q --json stat /plain/sub/conf)" \
+        --exec "ls \$QUORUMFS_DIR >$T/once" /plain
+    once=$!
+    look_around
+    q mv /plain/.conf.swp /plain/recovered
+    wait "$once"
+    prints 'recovered*' cat "$T/once"
+    wait_for 20 grep recovered "$T/web.runs"
+    prints $'check\nexec sub\ncheck\nexec recovered sub' cat "$T/web.runs"
+}
+
+@test "excluded values still reach the templates, and a mode that the host ignores causes no reload" {
+    echo 'port = 1' >"$T/new/.qvalues"
+    echo '{{ port }}' >"$T/new/site.qtmpl"
+    upload
+    recorder web --install "$T/etc" --exclude '.*'
+    echo 'port = 2' | q set /config/app/.qvalues -
+    q rollout wait -w 20 /config/app
+    prints 2 cat "$T/etc/site"
+    chmod 664 "$T/new/conf"
+    echo 'port = 2' >"$T/new/.qvalues"
+    send
+    prints 2 grep -c exec "$T/web.runs"
+}

@@ -296,8 +296,8 @@ void agent_on_hangup(struct agent *agent);
 /* The ensemble is at `newest_zxid`, and has `running_zxid` or 0 from this host's last report. */
 void agent_on_own_report(struct agent *agent, uint64_t newest_zxid, uint64_t running_zxid);
 
-/* The path has got a history at `zxid`, and has not changed since the last round. */
-void agent_on_new_history(struct agent *agent, uint64_t zxid);
+/* The result of the last round holds at `zxid` too: the path has only got a history, or only names that are left out have changed. */
+void agent_on_no_change(struct agent *agent, uint64_t zxid);
 
 /* Returns the version for a host that a pin with batches does not admit. The host is "held" at a version that is newer
  * than the pinned one, unless it is unhealthy. */

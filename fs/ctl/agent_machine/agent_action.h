@@ -119,12 +119,11 @@ enum agent_view {
 };
 
 struct agent_event {
-    /* The driver sets these seven in every event. */
+    /* The driver sets these six in every event. */
     uint64_t now_ms;
     uint64_t random;
-    bool is_stopping;       /* a signal or an error ends the agent */
-    bool has_transaction;   /* one is open, possibly from an earlier process */
-    bool has_new_templates; /* other templates or values than those of the last commit */
+    bool is_stopping;     /* a signal or an error ends the agent */
+    bool has_transaction; /* one is open, possibly from an earlier process */
     /* This round's rollback can be rendered with values that it has not tried yet (proven_values.h). */
     bool has_earlier_values;
     bool has_unproven_values; /* the host has never been healthy with those of this try */

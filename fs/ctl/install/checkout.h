@@ -3,7 +3,7 @@
  * Copies a file or a directory of the tree, as of one moment, into a private local directory.
  *
  * The copy has the data, permission bits, ACLs and modification times of the nodes, and their owners and groups as far as
- * permissions.h can set them. Set-ID bits, other extended attributes, devices, FIFOs and sockets are not copied. In the copy,
+ * permissions.h can set them. Set-ID bits, other extended attributes, devices, FIFOs, sockets and left_out_of_copies are not copied. In the copy,
  * the owner is always allowed to read each file and change each directory. Symbolic links are copied and never
  * followed. If a directory has data of its own, that data appears as a file in the directory, as it does in mounts.
  *
@@ -17,7 +17,9 @@
 /* The caller sets the fields up to is_pinned, and zeroes the rest. */
 struct checkout {
     struct workdir *workdir;
-    const char *file_name;  /* the name of the copy if the node is no directory */
+    const char *file_name; /* the name of the copy if the node is no directory */
+    const char *const
+        *excludes; /* NULL, or patterns of names that are copied, but do not count in `stamp` */
     bool has_new_times;     /* the files get the present time instead of that of their nodes */
     bool saves_space;       /* keep no data for the next copy */
     bool omits_secrets;     /* leave out each .qsecrets */

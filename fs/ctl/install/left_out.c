@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See left_out.h.
+ */
+#include "fs/ctl/install/left_out.h"
+
+#include "fs/ctl/core/subtree.h"
+#include "fs/ctl/install/files.h"
+#include "fs/ctl/template/secrets.h"
+#include "fs/ctl/template/template.h"
+#include "fs/ctl/template/values.h"
+
+const char *const left_out_of_copies[] = {
+    SUBTREE_VERSION_CONTROL,
+    ".*.sw[a-px]", /* vim counts down from .swp, and creates .swx as a test */
+    ".sw[a-px]",   /* the same for a buffer without a name */
+    ".#*",         /* the lock of Emacs */
+    "#*#",         /* its automatic save */
+    NULL,
+};
+
+static bool is_input_of_templates(const char *path)
+{
+    return template_result_len(path) != 0 || secrets_is_path(path) ||
+           strcmp(files_name(path), VALUES_NAME) == 0;
+}
+
+/* The agent renders before it excludes. So with `exclude = .*`, the values still decide the results. */
+bool left_out_by_excludes(const char *const *excludes, const char *path, bool is_dir)
+{
+    char parent[PATH_MAX];
+
+    if (is_dir || !is_input_of_templates(path)) {
+        return subtree_patterns_cover(excludes, path, is_dir);
+    }
+    return files_format(parent, "%.*s", (int)files_parent_len(path), path) &&
+           subtree_patterns_cover(excludes, parent, /* is_dir */ true);
+}
+
+bool left_out_has(const char *const *excludes, const char *path, bool is_dir)
+{
+    return subtree_patterns_cover(left_out_of_copies, path, is_dir) ||
+           left_out_by_excludes(excludes, path, is_dir);
+}

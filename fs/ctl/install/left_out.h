@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The names below a watched directory that are none of the agent's files. Their changes cause no check and no reload.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+/* Patterns as in subtree.h for the directories of version control, and for the swap and lock files of editors. No copy has
+ * these names. Each pattern matches a name at any depth. */
+extern const char *const left_out_of_copies[];
+
+/* True if `exclude` keeps this name from having any effect on the host. `excludes` may be NULL. `path` is relative to the
+ * watched directory, and begins with a slash. */
+bool left_out_by_excludes(const char *const *excludes, const char *path, bool is_dir);
+
+/* True if the name is left out in one of these two ways. */
+bool left_out_has(const char *const *excludes, const char *path, bool is_dir);
