@@ -6,7 +6,8 @@
 #include "server/tree/rollout/pin.h"
 #include "tests/fleet/world.h"
 
-#define HOSTS_MIN 6u
+#define HOSTS_MIN    6u
+#define PAUSE_MS_MAX SECONDS(480) /* between two fallbacks of a host */
 /* An agent acts on the verdict of its last probe. */
 #define VERDICT_MS SECONDS(5)
 
@@ -122,8 +123,33 @@ void batches_check_pause(const struct job *job)
     }
 }
 
+void batches_check_commit(const struct host *host)
+{
+    const struct agent *agent = &host->agent;
+    bool has_gone_back = agent->round.version.is_fallback && host->installed != host->previous &&
+                         agent->round.version.zxid < agent->report.running_zxid;
+
+    expect(!has_gone_back || host->healthy_ms >= host->loaded_ms || host->is_stopped ||
+               host->has_exited,
+           "12: a held host stays on the pinned version only if that has made it healthy");
+}
+
+/* A host whose fallback has failed in the faults may need one more. */
+static void await_fallbacks(void)
+{
+    uint64_t last_ms = 0;
+
+    for (size_t i = 0; i < world.host_count; i++) {
+        last_ms = MAX(last_ms, world.hosts[i].agent.host.fallback_ms);
+    }
+    if (last_ms != 0) {
+        run_for(MIN(MAX(last_ms, world.now_ms) - world.now_ms, PAUSE_MS_MAX) + SECONDS(30));
+    }
+}
+
 void batches_check_end(void)
 {
+    await_fallbacks();
     for (const struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
         uint64_t pinned_zxid = world.batch != 0 && host->is_up ? ensemble_pinned_zxid(host) : 0;
         const struct version *pinned = ensemble_files(pinned_zxid)->versions[host->path];
@@ -244,6 +270,73 @@ static bool held_hosts_refuse_a_pinned_version_that_crashes_and_still_go_on_in_b
     run_for(SECONDS(300));
     return count_hosts_on(version) == moved &&
            run_to_end(start_batches(EFFECT_NONE)) == DEPLOY_DONE;
+}
+
+/* Leaves some hosts held at a new version, and marks them in `out`. Returns that version. */
+static struct version *hold_hosts(bool out[static HOSTS_MAX])
+{
+    struct version *version = &world.versions[leave_host_ahead()->loaded - world.versions];
+
+    for (size_t i = 0; i < world.host_count; i++) {
+        out[i] = world.hosts[i].agent.host.is_held && world.hosts[i].loaded == version;
+    }
+    return version;
+}
+
+static bool all_serve(const bool *hosts, const struct version *version)
+{
+    for (size_t i = 0; i < world.host_count; i++) {
+        const struct host *host = &world.hosts[i];
+        if (hosts[i] && (host->loaded != version || host->agent.health.verdict != VERDICT_HEALTHY ||
+                         host->agent.report.is_refused)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The dependency that all hosts share is down for a while. Returns once the last tries of the hosts are over. */
+static void fail_dependency(uint64_t ms)
+{
+    world.dependency_ms = world.now_ms + ms;
+    run_for(ms + 2 * world.restart_ms + SECONDS(40));
+}
+
+static bool an_outage_leaves_no_held_host_on_a_retired_version(void)
+{
+    bool held[HOSTS_MAX];
+    const struct version *version = hold_hosts(held);
+    static const enum effect retirements[] = {EFFECT_SICKENS, EFFECT_FAILS_RELOAD,
+                                              EFFECT_FAILS_CHECK};
+
+    world.versions[0].effect = retirements[dice(0, 2)];
+    world.recovery_ms = 0;
+    fail_dependency(SECONDS(one_in(2) ? 10 : 900));
+    bool holds = all_serve(held, version);
+    world.versions[0].effect = EFFECT_NONE;
+    return holds;
+}
+
+static bool a_version_that_fails_late_is_left_also_in_or_after_an_outage(void)
+{
+    bool held[HOSTS_MAX];
+    struct version *version = hold_hosts(held);
+    uint64_t outage_ms = 2 * world.restart_ms + SECONDS(dice(30, 600));
+
+    version->effect = EFFECT_SICKENS;
+    version->delay_ms = 0;
+    if (one_in(2)) {
+        /* The first tries fail on both versions. */
+        fail_dependency(outage_ms);
+    } else if (one_in(2)) {
+        world.versions[0].effect = EFFECT_SICKENS;
+        version->effect = EFFECT_NONE;
+        fail_dependency(outage_ms);
+        world.versions[0].effect = EFFECT_NONE;
+        version->effect = EFFECT_SICKENS;
+    }
+    run_for(PAUSE_MS_MAX + 2 * world.restart_ms + SECONDS(30));
+    return all_serve(held, world.versions);
 }
 
 static bool a_held_host_outlasts_a_stop_and_a_slow_boot_but_a_new_one_is_pinned(void)
@@ -413,6 +506,8 @@ static const struct scenario scenarios[] = {
     SCENARIO(an_abort_stops_at_the_first_batch_that_it_breaks),
     SCENARIO(only_an_unhealthy_host_leaves_its_version),
     SCENARIO(held_hosts_refuse_a_pinned_version_that_crashes_and_still_go_on_in_batches),
+    SCENARIO(an_outage_leaves_no_held_host_on_a_retired_version),
+    SCENARIO(a_version_that_fails_late_is_left_also_in_or_after_an_outage),
     SCENARIO(a_held_host_outlasts_a_stop_and_a_slow_boot_but_a_new_one_is_pinned),
     SCENARIO(a_failed_first_batch_rolls_back_unless_a_host_is_ahead),
     SCENARIO(bakes_follow_stages_and_no_tolerance_hurries_a_batch),

@@ -33,6 +33,11 @@
  * already only confirms it. On any other host it takes an ordinary round, except that a failed reload or probe keeps
  * the files (enum agent_rollback).
  *
+ * A "fallback" is the third kind. A pin with batches holds a host at 120, the host gets unhealthy, and so it tries the pinned
+ * version 100 by itself. It cannot tell whether 120 has failed late or a dependency is down, and 100 may no longer work. So
+ * 100 stays only if it cures the host. Otherwise the host returns to 120, and tries again after a pause if it is still
+ * unhealthy, because both causes may have come together.
+ *
  * The functions of this header only decide, and do no I/O. A driver calls agent_step, carries out the returned action
  * (agent_action.h), and passes its result to the next call. So exactly one action is under way. A zeroed result means
  * success. driver.c is the driver of `quorumctl watch`, and tests/fleet has one in virtual time. agent.c lists the
@@ -181,8 +186,8 @@ enum agent_rollback {
     /* The version is an ordinary change. */
     AGENT_ROLLBACK_NO,
     /* It has the content of commits.previous. A host that was offline during a deploy's rollback finds no pin, and
-     * has only this sign. Or it is a fallback, and the cause of the bad health may lie elsewhere. The host still refuses the
-     * version if that kills the unit, as after a migration of its data. */
+     * has only this sign. The host still refuses the version if that kills the unit, as after a migration of
+     * its data. A fallback has this value too, but any failure refuses it. */
     AGENT_ROLLBACK_GUESSED,
     /* A pin takes back the version that the host runs (agent_version.rollback_zxid). A pin without a mark does that
      * too, as after a deploy has died. */
@@ -236,13 +241,15 @@ struct agent_host {
     enum agent_exit exit;
     uint64_t
         started_ms; /* the last sign that the service starts: a boot, a reload, or the state of its unit */
-    uint64_t probed_ms;  /* the last probe */
-    uint64_t healthy_ms; /* the last one that has passed */
-    bool is_held;        /* that of the last fetched version */
-    bool has_adopted;    /* this process has applied a version */
-    bool owes_reload;    /* the service may have other files than the committed ones */
-    bool awaits_room;    /* the check of the refused version has failed on a full disk */
-    bool owes_check;     /* the check has last run on a version that is not committed */
+    uint64_t probed_ms;         /* the last probe */
+    uint64_t healthy_ms;        /* the last one that has passed */
+    uint64_t fallback_ms;       /* no fallback begins before this time */
+    uint64_t fallback_pause_ms; /* the last such pause; 0 once the host has been healthy after it */
+    bool is_held;               /* that of the last fetched version */
+    bool has_adopted;           /* this process has applied a version */
+    bool owes_reload;           /* the service may have other files than the committed ones */
+    bool awaits_room;           /* the check of the refused version has failed on a full disk */
+    bool owes_check;            /* the check has last run on a version that is not committed */
 };
 
 /* When the agent applies the same version once more. */
@@ -300,7 +307,7 @@ void agent_on_own_report(struct agent *agent, uint64_t newest_zxid, uint64_t run
 void agent_on_no_change(struct agent *agent, uint64_t zxid);
 
 /* Returns the version for a host that a pin with batches does not admit. The host is "held" at a version that is newer
- * than the pinned one, unless it is unhealthy. */
+ * than the pinned one, unless a fallback is due. */
 uint64_t agent_choose_zxid(const struct agent *agent, uint64_t pinned_zxid);
 
 /* Returns the report of a host that has no result for the new version yet. */

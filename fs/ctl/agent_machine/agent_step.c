@@ -117,7 +117,8 @@ static uint64_t start_limit_ms(const struct agent *agent)
     return agent->config.retry_ms != 0 ? agent->config.retry_ms : PROOF_MS;
 }
 
-bool step_is_unhealthy(const struct agent *agent)
+/* A service that still had time to start at the last probe does not count. */
+static bool is_unhealthy(const struct agent *agent)
 {
     const struct agent_host *host = &agent->host;
     bool is_starting = agent->health.verdict == VERDICT_FAILING &&
@@ -126,6 +127,18 @@ bool step_is_unhealthy(const struct agent *agent)
 
     return PLANT(UNHEALTHY_HOST_HELD, false, verdict_is_unhealthy(agent->health.verdict)) &&
            !PLANT(STARTING_HOST_RETURNS, false, is_starting);
+}
+
+bool step_is_fallback_due(const struct agent *agent)
+{
+    return is_unhealthy(agent) && agent->event.now_ms >= agent->host.fallback_ms;
+}
+
+bool step_is_fallback(const struct agent *agent)
+{
+    const struct agent_version *version = &agent->round.version;
+
+    return version->is_fallback && version->zxid < agent->report.running_zxid;
 }
 
 bool step_begin_proof(struct agent *agent)
@@ -158,6 +171,9 @@ static void note_times(struct agent_host *host, const struct agent_event *event)
     host->probed_ms = event->now_ms;
     if (event->probe == PROBE_HEALTHY) {
         host->healthy_ms = event->now_ms;
+        if (event->now_ms >= host->fallback_ms) {
+            host->fallback_pause_ms = 0;
+        }
     } else if (event->probe == PROBE_STOPPED || event->probe == PROBE_UNDECIDED) {
         host->started_ms = event->now_ms;
     } else {

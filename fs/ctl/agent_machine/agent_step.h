@@ -43,8 +43,11 @@ struct agent_action step_probe(struct agent *agent, enum agent_state state, enum
 /* Call this after a reload. Returns false if its event has the result already. */
 bool step_begin_proof(struct agent *agent);
 
-/* True if the verdict is unhealthy, unless the last probe has met a service that still had time to start. */
-bool step_is_unhealthy(const struct agent *agent);
+/* True if a held host should try the pinned version now. */
+bool step_is_fallback_due(const struct agent *agent);
+
+/* True if this round takes a held host back to the pinned version. */
+bool step_is_fallback(const struct agent *agent);
 
 /* The first probe of step_begin_proof. */
 struct agent_action step_probe_when_settled(struct agent *agent, enum agent_state state);

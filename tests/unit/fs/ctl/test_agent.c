@@ -264,7 +264,7 @@ TEST(a_host_that_was_never_healthy_keeps_its_tries_in_a_batch)
 }
 
 /* A pin with batches gives the host this version, behind a link that each version has switched. */
-static void pin_to(struct host *host, uint64_t zxid, bool is_held, const char *script)
+static void pin_to(struct host *host, uint64_t zxid, bool is_held)
 {
     host->world.version = (struct agent_version){.zxid = zxid,
                                                  .content = zxid,
@@ -276,26 +276,54 @@ static void pin_to(struct host *host, uint64_t zxid, bool is_held, const char *s
                                                  .is_held = is_held,
                                                  .is_fallback = !is_held,
                                                  .has_moved = true};
-    agent_on_change(&host->agent, UINT32_MAX, host->world.now_ms);
-    host->action = agent_step(&host->agent, &host->world);
-    follow(host, script);
 }
 
-TEST(a_held_host_undoes_a_fallback_that_does_not_start_and_needs_no_reload_afterwards)
+#define FALLING_BACK "fetch *probe:fails prepare check await install "
+#define GONE_FORWARD ROLLED_BACK "*probe:fails abort report release"
+
+/* The host runs 3, and is about to fetch the pinned version 1. */
+static void begin_fallback(struct host *host)
+{
+    init(host);
+    for (uint64_t content = 1; content <= 3; content++) {
+        change(host, content, APPLIED "release");
+    }
+    pin_to(host, 1, /* is_held */ false);
+    agent_on_change(&host->agent, UINT32_MAX, host->world.now_ms);
+    host->action = agent_step(&host->agent, &host->world);
+}
+
+TEST(a_held_host_undoes_a_fallback_that_does_not_cure_it_and_needs_no_reload_afterwards)
+{
+    static const char *const failures[] = {"reload:fails", "reload:dead", "reload *probe:fails"};
+    struct host host;
+
+    for (size_t i = 0; i < sizeof failures / sizeof *failures; i++) {
+        begin_fallback(&host);
+        follow(&host, FALLING_BACK);
+        follow(&host, failures[i]);
+        follow(&host, GONE_FORWARD);
+        assert_int_equal(host.agent.again, AGENT_AGAIN_NEVER);
+        assert_int_equal(agent_choose_zxid(&host.agent, 1), 3);
+        pin_to(&host, 3, /* is_held */ true);
+        follow(&host, "fetch report release wait");
+        assert_false(host.agent.report.is_refused);
+    }
+}
+
+/* No round comes between the tries, as if the ensemble were away during each pause. */
+TEST(the_pause_between_fallbacks_doubles_and_is_longest_after_a_dead_unit)
 {
     struct host host;
 
-    init(&host);
-    for (uint64_t content = 1; content <= 3; content++) {
-        change(&host, content, APPLIED "release");
+    begin_fallback(&host);
+    for (uint64_t pause_ms = 30000; pause_ms <= 120000; pause_ms *= 2) {
+        follow(&host, FALLING_BACK "reload *probe:fails " GONE_FORWARD);
+        assert_int_equal(host.agent.host.fallback_pause_ms, pause_ms);
+        host.world.now_ms = host.agent.host.fallback_ms;
     }
-    pin_to(&host, 1, /* is_held */ false,
-           "fetch *probe:fails prepare check await install reload:fails " ROLLED_BACK
-           "*probe:fails abort report release");
-    assert_int_equal(host.agent.report.running_zxid, 3);
-    assert_int_equal(host.agent.again, AGENT_AGAIN_NEVER);
-    pin_to(&host, 3, /* is_held */ true, "fetch report release");
-    assert_false(host.agent.report.is_refused);
+    follow(&host, FALLING_BACK "reload:dead " GONE_FORWARD);
+    assert_int_equal(host.agent.host.fallback_pause_ms, 480000);
 }
 
 TEST(a_version_that_made_the_host_unhealthy_is_not_tried_after_a_slow_recovery)
