@@ -108,7 +108,7 @@ rejects()
     mkdir -m 755 "$T"/{etc/closed,new/{keys,empty}}
     touch "$T"/etc/{keys,closed}/own
     q put -r "$T/new" /config/app
-    settle 'exec = ! grep bad etc/conf || { chmod 710 etc/keys; false; }'
+    settle 'permissions = tree' 'exec = ! grep bad etc/conf || { chmod 710 etc/keys; false; }'
     prints '700 700 700 755 ' stat --printf '%a ' etc etc/{keys,closed,empty}
     chmod 755 new/closed
     deploy v2
@@ -402,7 +402,7 @@ SCRIPT
     mv new/{conf,moved}
     chmod 600 new/moved
     q put -r new /config/app
-    wait_for 10 prints 600 stat -c %a etc/moved
+    wait_for 10 prints 640 stat -c %a etc/moved
     start_ctl 1 run --register /config/app/member -- sleep 1000
     wait_for 10 test -e etc/member
     end_process $!

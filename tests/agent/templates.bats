@@ -17,7 +17,7 @@ load ../lib/templates
     prints $'web1 2\n80\ndb1 1' cat web1/conf web1/web/site db1/conf
     prints 'conf, web' ls -Am web1
     prints conf ls -A db1
-    prints 555 stat -c %a web1/conf
+    prints 755 stat -c %a web1/conf
     q deploy -w 20 --at "$first" /config/app
     prints $'v1\nv1' cat web1/conf db1/conf
 }
@@ -62,7 +62,7 @@ load ../lib/templates
     wait_for 20 installed web1.runs 1 1 1
     touch new/own
     send
-    installed web1.runs 1 1 1 1
+    installed web1.runs 1 1 1
 }
 
 @test "a secret closes its result to others, and a private template stays private" {
@@ -72,8 +72,8 @@ load ../lib/templates
     version own.qtmpl '{{ password }}' key.qtmpl '{{ password }}' shared.qtmpl '{{ token }}' open.qtmpl '{{ host }}' \
         .qvalues 'token = x'
     send --no-hosts --private key.qtmpl --private .qvalues
-    settle web1 "values = $T/closed/values"
-    settle web2 "values = $T/closed/values" 'permissions = host'
+    settle web1 "values = $T/closed/values" 'permissions = tree'
+    settle web2 "values = $T/closed/values"
     prints '640 600 640 644 640 600 640 644 ' stat --printf '%a ' web{1,2}/{own,key,shared,open}
 }
 
@@ -99,8 +99,8 @@ load ../lib/templates
     chown 12:34 "$T/new/conf.qtmpl"
     setfacl -m u:56:rw "$T/new/conf.qtmpl"
     q put -r --delete "$T/new" /config/app
-    settle web1 "values = $T/values"
-    AS='setpriv --bounding-set -fowner' settle web2 "values = $T/values"
+    settle web1 "values = $T/values" 'permissions = tree'
+    AS='setpriv --bounding-set -fowner' settle web2 "values = $T/values" 'permissions = tree'
     for host in web1 web2; do
         prints hunter2 cat "$host/conf"
         prints '660 12:34' stat -c '%a %u:%g' "$host/conf"

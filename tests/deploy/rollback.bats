@@ -151,7 +151,7 @@ begin_rollback()
 @test "a deploy and its rollback warn of a directory that stays closed, until the host opens it" {
     version ssl/ca 1
     send --no-hosts
-    settle web1 'exec = ! grep -q 2 web1/ssl/ca || touch web1/ssl/key'
+    settle web1 'permissions = tree' 'exec = ! grep -q 2 web1/ssl/ca || touch web1/ssl/key'
     settle web2 'check = ! grep 2 "$QUORUMFS_DIR/ssl/ca"'
     version ssl/ca 2
     chmod 700 new/ssl
