@@ -11,6 +11,7 @@
 #include "server/zk/zk_words.h"
 
 #include "common/base/array.h"
+#include "common/base/text.h"
 
 #define PAGE_STEPS    1000u        /* maximum number of connections or watches per iteration */
 #define PAGE_BYTES    (128u * KIB) /* approximate maximum of bytes sent per iteration */
@@ -67,6 +68,14 @@ static const struct zk_client *next_connection(struct zk_report *report)
 
     report->next = zk != NULL ? LIST_NEXT(zk, link) : NULL;
     return zk;
+}
+
+/* Writes a path on a line of its own. Mounts can create names with newlines, and clients can watch such paths. */
+static void put_path(struct zk_text *out, const char *indent, const uint8_t *path, size_t len)
+{
+    ZK_PRINT(out, "%s", indent);
+    zk_note(&out->err, text_escape(out->buffer, path, len, /* blanks_too */ false));
+    ZK_PRINT(out, "\n");
 }
 
 /* ---- stat, cons ---- */
@@ -156,10 +165,10 @@ static void put_watch(struct zk_report *report, const struct zk_watched *watch)
         if (is_first) {
             ZK_PRINT(&report->out, "0x%" PRIx64 "\n", client->session);
         }
-        ZK_PRINT(&report->out, "\t%.*s\n", (int)watch->len, (const char *)watch->path);
+        put_path(&report->out, "\t", watch->path, watch->len);
     } else {
         if (is_first) {
-            ZK_PRINT(&report->out, "%.*s\n", (int)watch->len, (const char *)watch->path);
+            put_path(&report->out, "", watch->path, watch->len);
         }
         ZK_PRINT(&report->out, "\t0x%" PRIx64 "\n", client->session);
     }
@@ -342,7 +351,7 @@ static bool put_node(void *arg, uint64_t ino)
             dump->has_head = true;
             ZK_PRINT(&report->out, "0x%" PRIx64 ":\n", expiry_at(dump, dump->at)->session);
         }
-        ZK_PRINT(&report->out, "\t%.*s\n", (int)dump->path.len, (const char *)dump->path.data);
+        put_path(&report->out, "\t", dump->path.data, dump->path.len);
     }
     dump->after = ino;
     return true;
