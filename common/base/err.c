@@ -56,6 +56,11 @@ const char *err_text(enum err err)
     return find((int)err)->text;
 }
 
+bool err_is_limit(enum err err)
+{
+    return err == ERR_LIMIT || (err >= ERR_QUOTAS_FULL && err <= ERR_PROCESSES_FULL);
+}
+
 enum err err_from_number(int number)
 {
     return (enum err)find(number)->number;
@@ -73,9 +78,9 @@ enum err err_from_errno(int errno_value)
         {ENOMEM, ERR_MEMORY},
         {ENOSPC, ERR_NO_SPACE},
         {EDQUOT, ERR_NO_SPACE},
-        {EMFILE, ERR_LIMIT},
-        {ENFILE, ERR_LIMIT},
-        {EAGAIN, ERR_LIMIT},
+        {EMFILE, ERR_DESCRIPTORS_FULL},
+        {ENFILE, ERR_DESCRIPTORS_FULL},
+        {EAGAIN, ERR_PROCESSES_FULL}, /* from fork(2); callers handle that of sockets and pipes */
         {EBUSY, ERR_BUSY},
         {EINVAL, ERR_INVALID},
         {ENOTSUP, ERR_UNSUPPORTED},

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -19,7 +20,7 @@
     X(CORRUPT, 3, EIO, "the stored data is damaged")                                               \
     X(MALFORMED, 4, EIO, "malformed message")                                                      \
     X(TOO_BIG, 5, EMSGSIZE, "the size limit was exceeded")                                         \
-    X(LIMIT, 6, EAGAIN, "a table or queue is full")                                                \
+    X(LIMIT, 6, EAGAIN, "too many requests are waiting: try again")                                \
     X(BUSY, 7, EBUSY, "in use by another process")                                                 \
     X(CONFIG, 8, EINVAL, "bad configuration")                                                      \
     X(UNSUPPORTED, 9, ENOTSUP, "not supported")                                                    \
@@ -101,7 +102,22 @@
     X(ACL_INVALID, 100, EINVAL, "not a valid ACL")                                                 \
     X(OUT_OF_ORDER, 101, EAGAIN, "an earlier command of the session is missing")                   \
     X(NO_WATCHER, 102, ENOENT, "no such watch")                                                    \
-    X(RECONFIG_DISABLED, 103, ENOTSUP, "reconfig is disabled: use quorumctl members")
+    X(RECONFIG_DISABLED, 103, ENOTSUP, "reconfig is disabled: use quorumctl members")              \
+    /* Limits, from ERR_QUOTAS_FULL on. A client that lacks these errors gets ERR_LIMIT. */        \
+    X(QUOTAS_FULL, 120, EAGAIN, "1,024 directories have a quota already: remove one")              \
+    X(HISTORIES_FULL, 121, EAGAIN, "1,024 directories have a history setting already")             \
+    X(SUBTREE_FULL, 122, EAGAIN, "the directory contains more than 100,000 nodes")                 \
+    X(KEYS_FULL, 123, EAGAIN, "the ensemble has 262,144 keys already: remove one")                 \
+    X(MEMBERS_FULL, 124, EAGAIN, "the ensemble has 16 members already: remove one")                \
+    X(PINS_FULL, 125, EAGAIN, "at most 32 pins fit in a history, and 128 in the tree")             \
+    X(WATCHES_FULL, 126, EAGAIN, "the connection watches 64 paths already")                        \
+    X(TRANSACTION_FULL, 127, EAGAIN, "too many changes for one transaction")                       \
+    X(UPLOADS_FULL, 128, EAGAIN, "the session is uploading 128 MiB already: try again")            \
+    X(PARTS_FULL, 129, EAGAIN, "the write has more than 1,024 parts")                              \
+    X(IMPORTS_FULL, 130, EAGAIN, "imports have raised the zxids 256 times already")                \
+    X(SNAPSHOT_FULL, 131, EAGAIN, "the store has more than 100,000 files")                         \
+    X(DESCRIPTORS_FULL, 132, EAGAIN, "too many open files: raise ulimit -n or LimitNOFILE=")       \
+    X(PROCESSES_FULL, 133, EAGAIN, "too many processes: raise ulimit -u or TasksMax=")
 
 enum err {
 #define ERR_ENUM(name, number, errno_value, text) ERR_##name = (number),
@@ -116,6 +132,9 @@ int err_errno(enum err err);
  * strings. An unknown number yields "UNKNOWN". */
 const char *err_name(enum err err);
 const char *err_text(enum err err);
+
+/* True for ERR_LIMIT, and for the errors that name a limit in its place. */
+bool err_is_limit(enum err err);
 
 /* The error for a number from the wire; ERR_INTERNAL if it is not in the table. */
 enum err err_from_number(int number);

@@ -96,7 +96,7 @@ static enum err add(struct raft_members *members, uint64_t id, const ProtobufCBi
         return err;
     }
     if (members->count == MEMBERS_MAX) {
-        return ERR_LIMIT;
+        return ERR_MEMBERS_FULL;
     }
     members->member[members->count++] = member;
     members->last_id = id;

@@ -81,7 +81,7 @@ static int add_file(void *arg, int dir_fd, const char *name)
     }
     struct snapshot_file file = {.bytes = (uint64_t)attr.st_size};
     if (files->count == SNAPSHOT_FILES_MAX) {
-        return ERR_LIMIT;
+        return ERR_SNAPSHOT_FULL;
     }
     (void)snprintf(file.name, sizeof(file.name), "%s", name);
     return (int)ARRAY_APPEND(files, file);

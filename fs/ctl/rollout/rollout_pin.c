@@ -189,11 +189,9 @@ enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_
 
 enum ctl_exit rollout_pin_failed(const struct ctl *ctl, const char *argument, enum err err)
 {
-    if (err == ERR_LIMIT) {
-        return ctl_fail_because(ctl, argument, err,
-                                "too many pins (at most %u in one history and %u in the tree); end "
-                                "one with 'quorumctl rollout all'",
-                                PINS_PER_HISTORY_MAX, PINS_MAX);
+    if (err == ERR_PINS_FULL) {
+        return ctl_fail_because(ctl, argument, err, "%s; end one with 'quorumctl rollout all'",
+                                err_text(err));
     }
     if (err == ERR_BUSY) {
         return ctl_fail_because(ctl, argument, err,

@@ -189,7 +189,7 @@ static enum err add(struct apply *apply, const Wire__KeyOp *op)
         return ERR_NOT_DIR;
     }
     if (row_number(tree, COUNT_KEY) >= tree_fleet_limit(tree, KEYS_MAX)) {
-        return ERR_LIMIT;
+        return ERR_KEYS_FULL;
     }
     struct tree_client_key key = {.id = apply->zxid,
                                   .secrets.zxid = apply->zxid,

@@ -159,6 +159,12 @@ static uint8_t flags_of(bool has_node, bool created)
     return (uint8_t)((has_node ? FLAG_HAS_NODE : 0) | (created ? FLAG_CREATED : 0));
 }
 
+/* Returns the error as the replicas of this feature level store it. */
+static enum err stored_error(const struct tree *tree, enum err err)
+{
+    return tree->feature_level < FEATURE_NAMED_LIMITS && err_is_limit(err) ? ERR_LIMIT : err;
+}
+
 void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_answer *saved)
 {
     size_t part_count = saved->in_order ? 0 : saved->part_count;
@@ -170,10 +176,14 @@ void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_an
     row[0] = ANSWER_FORMAT;
     row[1] = flags_of(saved->has_node, saved->created) | lock_flags[saved->lock_space];
     row[1] |= saved->removed ? FLAG_REMOVED : 0;
-    uint8_t *end = fields_encode(answer_fields, saved, row + 2);
+    struct saved_answer stored = *saved;
+    stored.err = stored_error(tree, saved->err);
+    uint8_t *end = fields_encode(answer_fields, &stored, row + 2);
     for (size_t i = 0; i < part_count; i++) {
-        *end = flags_of(saved->parts[i].has_attr, saved->parts[i].created);
-        end = fields_encode(part_fields, &saved->parts[i], end + 1);
+        const struct tree_part *part = &saved->parts[i];
+        const struct tree_part fields = {.err = stored_error(tree, part->err), .ino = part->ino};
+        *end = flags_of(part->has_attr, part->created);
+        end = fields_encode(part_fields, &fields, end + 1);
     }
     if (saved->note.len != 0) {
         row[1] |= FLAG_NOTE;

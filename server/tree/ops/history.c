@@ -54,7 +54,7 @@ static bool visit_node(void *arg, const struct node_attr *attr)
 /* Separates a subtree from `outer`, the history that has covered the subtree so far. `outer` can be NULL. From now on
  * `outer` saves no old rows of the subtree, so past states of `outer` must not show these nodes. Hiding the top
  * directory is not enough. A node might have been moved in from elsewhere in `outer`, and past states would still show
- * it at the old path. So every node that changed after since_zxid is hidden too. Fails with ERR_LIMIT if the subtree is
+ * it at the old path. So every node that changed after since_zxid is hidden too. Fails with ERR_SUBTREE_FULL if the subtree is
  * too large. Fails with ERR_CROSS_HISTORY if a file also has a name outside the subtree. */
 static enum err separate_subtree(struct tree *tree, uint64_t dir, const struct history *outer)
 {
@@ -122,7 +122,7 @@ static enum err set(const struct apply *apply, const struct node_attr *attr,
         return ERR_INVALID;
     }
     if (history == NULL && tree->histories.count == HISTORIES_MAX) {
-        return ERR_LIMIT;
+        return ERR_HISTORIES_FULL;
     }
     bool stays = history != NULL && !history->is_removed && history->state.is_on == is_on;
     if (!stays && pins_guard(tree, attr)) {

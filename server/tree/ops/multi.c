@@ -355,7 +355,7 @@ static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
     one.out = &result;
     result.err = operation_do(&one, message_of_part(part));
     if (result.err == ERR_OK && exceeds_limits(tree)) {
-        result.err = ERR_LIMIT;
+        result.err = ERR_TRANSACTION_FULL;
     }
     if (result.err == ERR_OK && tree->feature_level >= FEATURE_RESTORES) {
         journal_index(tree);

@@ -126,7 +126,7 @@ static struct tree_uploaded uploaded_of(const struct upload *upload, uint64_t ch
 }
 
 /* Stores a part and the upload's new summary, in which the caller has counted the part. `charge` counts toward
- * UPLOADED_BYTES_MAX. Fails with ERR_LIMIT. */
+ * UPLOADED_BYTES_MAX. Fails with ERR_UPLOADS_FULL. */
 static enum err upload_add(const struct apply *apply, struct upload *upload, uint32_t number,
                            struct node_name row, uint64_t charge)
 {
@@ -134,7 +134,7 @@ static enum err upload_add(const struct apply *apply, struct upload *upload, uin
     uint64_t uploaded = row_number(tree, key_of(UPLOAD_ROW, upload->session));
 
     if (charge > UPLOADED_BYTES_MAX - uploaded) {
-        return ERR_LIMIT;
+        return ERR_UPLOADS_FULL;
     }
     if (upload->kind == UPLOAD_CHUNKS && upload->row_bytes == 0) {
         upload->data_id = tree->next_ino++;
@@ -196,7 +196,7 @@ static enum err check_part(const Wire__UploadOp *op)
     uint64_t bytes = op->append.len;
 
     if (op->part >= UPLOAD_PARTS_MAX) {
-        return ERR_LIMIT;
+        return ERR_PARTS_FULL;
     }
     for (size_t i = 0; i < op->n_ranges; i++) {
         const Wire__Range *range = op->ranges[i];

@@ -25,7 +25,7 @@ struct apply;
 void zk_quota_names_changed(struct tree *tree, uint64_t dir);
 
 /* Sets *out_is to true if creating `name` in `dir` would create a zookeeper_stats node. If so, also writes that node's
- * counts into `text`. Fails with ERR_LIMIT if there are more than QUOTA_COUNT_MAX nodes to count. */
+ * counts into `text`. Fails with ERR_SUBTREE_FULL if there are more than QUOTA_COUNT_MAX nodes to count. */
 enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name name, char *text,
                             bool *out_is);
 

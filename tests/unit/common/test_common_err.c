@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "common/base/err.h"
+#include "common/base/limits.h"
 #include "tests/lib/asserts.h"
 
 #define ROW(name, number, errno_value, text) {#name, number, errno_value, text},
@@ -44,6 +45,31 @@ TEST(numbers_stay_as_they_were_released)
     assert_int_equal(ERR_ANSWER_LOST, 43);
     assert_int_equal(ERR_NO_NODE, 60);
     assert_int_equal(ERR_TOO_MANY_LINKS, 77);
+}
+
+static void expect_figure(enum err err, unsigned figure)
+{
+    assert_true(err_is_limit(err));
+    assert_int_equal(err_errno(err), EAGAIN); /* so that older clients get ERR_LIMIT */
+    assert_contains(err_text(err), figure < 1000
+                                       ? formatted("%u ", figure)
+                                       : formatted("%u,%03u ", figure / 1000, figure % 1000));
+}
+
+TEST(the_error_of_a_limit_has_its_figure)
+{
+    expect_figure(ERR_QUOTAS_FULL, QUOTAS_MAX);
+    expect_figure(ERR_HISTORIES_FULL, HISTORIES_MAX);
+    expect_figure(ERR_SUBTREE_FULL, QUOTA_COUNT_MAX);
+    expect_figure(ERR_KEYS_FULL, KEYS_MAX);
+    expect_figure(ERR_MEMBERS_FULL, MEMBERS_MAX);
+    expect_figure(ERR_PINS_FULL, PINS_PER_HISTORY_MAX);
+    expect_figure(ERR_PINS_FULL, PINS_MAX);
+    expect_figure(ERR_WATCHES_FULL, WATCHES_PER_CONNECTION_MAX);
+    expect_figure(ERR_UPLOADS_FULL, UPLOADED_BYTES_MAX / MIB);
+    expect_figure(ERR_PARTS_FULL, UPLOAD_PARTS_MAX);
+    expect_figure(ERR_IMPORTS_FULL, ZXID_BASES_MAX);
+    expect_figure(ERR_SNAPSHOT_FULL, SNAPSHOT_FILES_MAX);
 }
 
 TEST(unknown_numbers_become_internal_errors_and_have_a_name_and_an_errno)

@@ -281,7 +281,7 @@ TEST_F(too_many_or_bad_watches_are_refused)
         assert_ok(received.err);
     }
     assert_ok(WATCH(1001, "/", .recursive = true));
-    assert_int_equal(received.err, ERR_LIMIT);
+    assert_int_equal(received.err, ERR_WATCHES_FULL);
     assert_int_equal(WATCH(5, "/", .recursive = true), ERR_MALFORMED);
     client.phase = CLIENT_CONNECTED;
     assert_int_equal(WATCH(1002, "/", .recursive = true), ERR_MALFORMED);

@@ -200,11 +200,11 @@ TEST_F(more_keys_are_added_only_from_the_level_of_fleets_on)
     start_tree(FEATURE_FLEETS - 1);
     set_key_count(OLD_FLEET_LIMIT - 1);
     assert_ok(add_key("a"));
-    assert_err(add_key("b"), ERR_LIMIT);
+    assert_err(add_key("b"), ERR_KEYS_FULL);
     raise_level(FEATURE_FLEETS);
     assert_ok(add_key("b"));
     set_key_count(4 * OLD_FLEET_LIMIT - 1);
     assert_ok(add_key("c"));
-    assert_err(add_key("d"), ERR_LIMIT);
+    assert_err(add_key("d"), ERR_KEYS_FULL);
     set_key_count(3);
 }

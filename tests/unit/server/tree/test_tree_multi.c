@@ -204,7 +204,7 @@ TEST_F(the_data_that_one_transaction_writes_is_limited)
     assert_ok(write_with("/f", .truncate = true, .truncate_bytes = FILE_BYTES_LIMIT,
                          .bytes_max = FILE_BYTES_LIMIT));
     make_numbered_files("/d/", 5);
-    assert_err(copy_five_times(5), ERR_LIMIT);
+    assert_err(copy_five_times(5), ERR_TRANSACTION_FULL);
     expect_data("/d/0", "text");
     assert_ok(copy_five_times(1)); /* Writing the same file again counts only once. */
     expect_attr("/d/0", .data_bytes == FILE_BYTES_LIMIT);

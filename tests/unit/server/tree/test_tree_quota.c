@@ -231,11 +231,31 @@ TEST_F(the_number_of_quotas_is_limited)
         make_quota_dir(formatted("/%zu", i), 1, 0);
     }
     make_dir("/more");
-    assert_err(set_quota("/more", 1, 0), ERR_LIMIT);
+    assert_err(set_quota("/more", 1, 0), ERR_QUOTAS_FULL);
     reopen();
     assert_ok(set_quota("/7", 2, 0)); /* /7 already has a quota. */
     assert_ok(remove_node("/7"));
     assert_ok(set_quota("/more", 1, 0));
+}
+
+static enum err set_quota_again(const char *path)
+{
+    tested->sequence--;
+    return set_quota(path, 1, 0);
+}
+
+/* Older replicas save ERR_LIMIT, and all replicas must have the same rows. */
+TEST_F(a_saved_answer_names_the_limit_from_its_level_on)
+{
+    raise_level(FEATURE_NAMED_LIMITS - 1);
+    for (size_t i = 0; i < QUOTAS_MAX; i++) {
+        make_quota_dir(formatted("/%zu", i), 1, 0);
+    }
+    assert_err(set_quota("/", 1, 0), ERR_QUOTAS_FULL);
+    assert_err(set_quota_again("/"), ERR_LIMIT);
+    raise_level(FEATURE_NAMED_LIMITS);
+    assert_err(set_quota("/", 1, 0), ERR_QUOTAS_FULL);
+    assert_err(set_quota_again("/"), ERR_QUOTAS_FULL);
 }
 
 TEST_F(a_quota_over_more_nodes_than_one_entry_can_count_is_refused)
@@ -247,7 +267,7 @@ TEST_F(a_quota_over_more_nodes_than_one_entry_can_count_is_refused)
     assert_ok(set_quota("/", 0, 0));
 
     make_file("/e", NULL);
-    assert_err(set_quota("/", 1, 0), ERR_LIMIT);
+    assert_err(set_quota("/", 1, 0), ERR_SUBTREE_FULL);
     expect_no_quota("/");
     assert_ok(set_quota("/d", 1, 0));
 }

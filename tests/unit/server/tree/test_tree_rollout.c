@@ -629,11 +629,11 @@ TEST_F(pins_are_limited_in_a_history_and_in_the_tree)
         if (i % PINS_PER_HISTORY_MAX == 0) {
             make_dir(dir);
             keep_history(dir);
-            assert_err(pin("/0/more", i != 0 ? "a" : ""), i != 0 ? ERR_LIMIT : ERR_OK);
+            assert_err(pin("/0/more", i != 0 ? "a" : ""), i != 0 ? ERR_PINS_FULL : ERR_OK);
         }
         assert_ok(pin(formatted("%s/%zu", dir, i), "a"));
     }
-    assert_err(pin("/config", "a"), ERR_LIMIT);
+    assert_err(pin("/config", "a"), ERR_PINS_FULL);
     assert_ok(pin("/0/0", "b"));
     assert_ok(read_all("/").err);
 }

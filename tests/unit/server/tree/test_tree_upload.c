@@ -110,7 +110,7 @@ TEST_F(bad_parts_are_refused)
     assert_err(upload_text(0, 0, "x"), ERR_INVALID);
     assert_err(upload_text(1, 0, ""), ERR_INVALID);
     assert_err(upload_range(1, 0, 5, ""), ERR_INVALID);
-    assert_err(upload_text(1, UPLOAD_PARTS_MAX, "x"), ERR_LIMIT);
+    assert_err(upload_text(1, UPLOAD_PARTS_MAX, "x"), ERR_PARTS_FULL);
     assert_err(upload_range(1, 0, FILE_BYTES_LIMIT, "x"), ERR_FILE_TOO_BIG);
     assert_err(upload_range(1, 0, UINT64_MAX, "xx"), ERR_FILE_TOO_BIG);
     assert_err(upload_with(1, 0, .drop = true, .append = wire_text("x")), ERR_MALFORMED);
@@ -181,7 +181,7 @@ TEST_F(the_uploaded_bytes_of_a_session_are_limited)
     for (uint32_t i = 0; i < fit; i++) {
         assert_ok(upload_text(1 + i % 2, i, large));
     }
-    assert_err(upload_text(3, 0, large), ERR_LIMIT);
+    assert_err(upload_text(3, 0, large), ERR_UPLOADS_FULL);
     assert_ok(upload_text(3, 0, "x"));
     assert_ok(drop(1));
     assert_ok(upload_text(3, 1, large));

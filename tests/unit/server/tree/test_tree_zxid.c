@@ -115,7 +115,7 @@ TEST_F(the_number_of_raises_is_limited)
     for (size_t i = 0; i < ZXID_BASES_MAX; i++) {
         assert_ok(raise_zxid((2 * i + 1) * EPOCH));
     }
-    assert_err(raise_zxid((2 * ZXID_BASES_MAX + 1) * EPOCH), ERR_LIMIT);
+    assert_err(raise_zxid((2 * ZXID_BASES_MAX + 1) * EPOCH), ERR_IMPORTS_FULL);
     reopen();
     assert_true(shown_now() > 2 * (ZXID_BASES_MAX - 1) * EPOCH);
 }
