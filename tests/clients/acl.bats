@@ -33,11 +33,11 @@ acl() { getfattr --absolute-names --only-values -n user.znode.acl "$1"; }
     echo text >"$A/g"
     ctl 1 create --mode 600 --plain /p secret
     [ "$(stat -c %a "$A/p")" = 600 ]
-    for node in f g p; do # a node without an ACL reports the open ACL
-        [ "$(acl "$A/$node") $(ctl 1 acl "/$node")" = "world:anyone:cdrwa world:anyone:cdrwa" ]
+    for node in f: g:r p: d/f:; do
+        [ "$(acl "$A/${node%:*}") $(ctl 1 acl "/${node%:*}")" = "world:anyone:${node#*:} world:anyone:${node#*:}" ]
     done
     [ "$(ctl 1 --json acl /g | jq .of_mode)" = true ]
-    zk jan:secret 'assert acl("/g") == "world:anyone:31" and zk.get("/g")[0] == b"text\n"
+    zk jan:secret 'assert acl("/g") == "world:anyone:1" and zk.get("/g")[0] == b"text\n"
 for path in "/f", "/d", "/p":
     denied(zk.get, path); denied(zk.get_acls, path); denied(zk.set, path, b"")
 denied(zk.exists, "/d/f"); denied(zk.create, "/d/x"); denied(zk.delete, "/d/f")
@@ -52,9 +52,13 @@ denied(zk.delete, "/g"); assert zk.exists("/f")'
     for node in f d; do
         setfattr -n user.znode.acl -v world:anyone:cdrwa "$A/$node"
     done
+    zk 'denied(zk.get, "/f"); denied(zk.get, "/d/f")' # An open ACL does not override a closed mode.
+    run -0 ctl 1 acl --set world:anyone:r /p
+    says 'warning: clients get only world:anyone:, ' chmod
+    chmod o+rX "$A/f" "$A/d"
     zk 'zk.set("/f", b"y"); zk.create("/d/x"); zk.delete("/d/f")'
     setfattr -x user.znode.acl "$A/f"
-    zk 'denied(zk.get, "/f")'
+    zk 'denied(zk.set, "/f", b"z")'
 }
 
 @test "clients keep access to their own nodes anywhere, and remove only their own nodes in the root" {
@@ -64,15 +68,14 @@ denied(zk.delete, "/g"); assert zk.exists("/f")'
     zk 'zk.create("/app", b"1"); zk.create("/app/x", b"2"); zk.create("/open/x")
 zk.set_acls("/", [OPEN]); zk.set("/", b"")
 denied(zk.delete, "/made"); denied(zk.create, "/made/x")'
-    chmod 600 "$A/app" # applies only to users of mounts
     mkdir "$A/app/closed"
     echo y >"$A/app/file"
     chmod 700 "$A/app/closed"
     zk 'assert zk.get("/app/x")[0] == b"2" and zk.get("/app/file")[0] == b"y\n"
 denied(zk.create, "/app/closed/x")'
-    chmod 700 "$A" # Clients can still use the nodes that they created, but no others.
-    zk 'zk.set("/app/x", b"3"); zk.create("/app2"); zk.delete("/app2")
-denied(zk.get, "/app/file"); denied(zk.get, "/made"); assert zk.exists("/none") is None'
+    chmod 700 "$A"
+    zk 'denied(zk.set, "/app/x", b"3"); denied(zk.create, "/app2"); denied(zk.set_acls, "/", [JAN])
+denied(zk.get, "/app/file"); denied(zk.get, "/made"); denied(zk.exists, "/none")'
     chmod 777 "$A"
     zk 'zk.delete("/made")'
     chmod 1777 "$A"
@@ -92,7 +95,7 @@ assert "app" in zk.get_children("/")
 zk.set("/other/x", b"2"); zk.create("/other/y"); zk.create("/app/x")'
     echo y >"$A/g" # The ACL does not apply to mounts.
     chmod 700 "$A"
-    zk jan:secret 'denied(zk.get_children, "/"); denied(zk.get, "/f"); zk.create("/app/y")'
+    zk jan:secret 'denied(zk.get_children, "/"); denied(zk.get, "/f"); denied(zk.create, "/app/y")'
     chmod 755 "$A"
     zk jan:secret 'zk.set_acls("/", [JAN])'
     zk 'denied(zk.get_children, "/"); denied(zk.exists, "/"); assert zk.get("/f")[0] == b"x\n"
@@ -128,7 +131,7 @@ zk.set("/other/x", b"3")'
 assert zk.get_acls("/f")[1].aversion == 1'
     [ "$(ctl 1 acl /f)" = "world:anyone:r,digest:$hash:cdrwa" ]
     setfattr -x user.znode.acl "$A/f"
-    [ "$(acl "$A/f")" = world:anyone:cdrwa ]
+    [ "$(acl "$A/f")" = world:anyone:r ]
     zk 'denied(zk.set, "/f", b"y")'
     chmod o+w "$A/f"
     zk 'zk.set("/f", b"y")'
@@ -136,7 +139,7 @@ assert zk.get_acls("/f")[1].aversion == 1'
     [ "$(acl "$A/f")" = ip:10.0.0.0/8:r ]
     zk 'denied(zk.get, "/f")'
     ctl 1 acl --default /f
-    [ "$(ctl 1 --json acl /f | jq -r .acl)" = world:anyone:cdrwa ]
+    [ "$(ctl 1 --json acl /f | jq -r .acl)" = world:anyone:cdrw ]
 }
 
 @test "an invalid ACL gives EINVAL, and a user who does not own the node gets EPERM" {
@@ -239,4 +242,29 @@ for path in '/open', '/own':
         zk "denied(zk.get, '/own'); denied(zk.set, '/own', b'x')"
     done
     [ "$(stat -c %a "$A/own")" = 600 ]
+}
+
+@test "a client that sets the ACL that it has got opens nothing" {
+    start "zk_super_digest = super:$(printf super:pw | openssl dgst -sha1 -binary | base64)"
+    zk jan:secret 'zk.create("/own", b"x", acl=[JAN, READABLE]); zk.create("/open", b"x")'
+    sync "$A"
+    chmod 600 "$A/own" "$A/open"
+    install -m 600 /dev/null "$A/private"
+    echo x >"$A/public"
+    zk super:pw 'for path in "/", "/own", "/open", "/private", "/public": zk.set_acls(path, zk.get_acls(path)[0])'
+    zk 'for path in "/own", "/open", "/private": denied(zk.get, path)
+zk.get("/public"); denied(zk.set, "/public", b""); denied(zk.delete, "/public")'
+    zk jan:secret 'zk.set("/own", b"y")'
+    sync "$A"
+    [ "$(stat -c %a "$A"/{own,open,private,public} | xargs)" = '600 600 600 644' ]
+}
+
+@test "a restored snapshot keeps a file without an ACL in a directory with one" {
+    start
+    mkdir "$A/d"
+    install -m 600 /dev/null "$A/d/f"
+    ctl 1 acl --set sasl:app:cdrwa /d
+    ctl 1 snapshot save "$T/snapshot"
+    ctl 1 restore "$T/snapshot" /d /copy
+    [ "$(ctl 1 acl /copy) $(ctl 1 acl /copy/f)" = 'sasl:app:cdrwa world:anyone:' ]
 }

@@ -17,7 +17,8 @@ static enum err show(struct ctl *ctl)
     if (err != ERR_OK || answer->attr == NULL) {
         return err != ERR_OK ? err : ERR_MALFORMED;
     }
-    (void)acl_print(answer->acl.data, answer->acl.len, &text);
+    const ProtobufCBinaryData acl = wire_effective_acl(answer);
+    (void)acl_print(acl.data, acl.len, &text);
     if (ctl->json) {
         ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("acl", text),
                               FIELD("aversion", answer->attr->aversion),
@@ -33,12 +34,37 @@ static enum err show(struct ctl *ctl)
     return ERR_OK;
 }
 
+/* Warns if clients get less than the ACL that was just set. */
+static void warn_if_narrower(struct ctl *ctl)
+{
+    Wire__Answer *answer = NULL;
+    struct buffer text = {0};
+
+    if (ctl_fetch(ctl, REQUEST_XATTRS(AT_TARGET(ctl)), &answer) != ERR_OK) {
+        return;
+    }
+    const ProtobufCBinaryData acl = wire_effective_acl(answer);
+    if (!ctl_is_equal(acl, answer->acl) && acl_print(acl.data, acl.len, &text) == ERR_OK) {
+        message_print(
+            LOG_LEVEL_WARN, ctl->argv[0],
+            "warning: clients get only %s, because the node or a directory above it is closed "
+            "to others: open it with chmod",
+            ESCAPED(text));
+    }
+    buffer_done(&text);
+}
+
 static enum err change(struct ctl *ctl, const struct buffer *acl)
 {
-    return ctl_ask(
+    enum err err = ctl_ask(
         ctl,
         REQUEST_SETATTR(AT_TARGET(ctl), .set_acl = true, .acl = wire_bytes(acl->data, acl->len)),
         NULL);
+
+    if (err == ERR_OK && ctl->given['s']) {
+        warn_if_narrower(ctl);
+    }
+    return err;
 }
 
 static enum ctl_exit run(struct ctl *ctl)
@@ -67,13 +93,13 @@ const struct command command_acl = {
     .name = "acl",
     .arguments = "PATH",
     .summary = "show or set what ZooKeeper clients may do with a node",
-    .help = "Show the ACL of a node as SCHEME:ID:PERMISSIONS, separated by commas. Schemes\n"
-            "are world, digest, ip, sasl and x509; permissions are some of cdrwa (create,\n"
-            "delete, read, write, admin). An ACL applies to ZooKeeper clients. The mode of\n"
-            "the node applies to all other clients.\n"
+    .help = "Show what ZooKeeper clients may do with a node, as SCHEME:ID:PERMISSIONS,\n"
+            "separated by commas. Schemes are world, digest, ip, sasl and x509; permissions\n"
+            "are some of cdrwa (create, delete, read, write, admin). The result follows from\n"
+            "the node's ACL, its mode and the directories above it.\n"
             "\n"
             "  -s, --set ACL          set the ACL; only the node's owner and root may do so\n"
-            "  -d, --default          reset the ACL to that of a new node\n",
+            "  -d, --default          remove the ACL, or reset it to zk_default_acl\n",
     .options = {{'s', "set", true}, {'d', "default", false}},
     .arguments_min = 1,
     .arguments_max = 1,

@@ -96,7 +96,9 @@ static enum err value_name(struct source node, struct buffer *out)
 
 static enum err value_acl(struct source node, struct buffer *out)
 {
-    return acl_print(node.asked->acl.data, node.asked->acl.len, out);
+    const ProtobufCBinaryData acl = wire_effective_acl(node.asked);
+
+    return acl_print(acl.data, acl.len, out);
 }
 
 /* A limit is shown only on the directory that has the quota. */

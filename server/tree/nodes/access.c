@@ -85,7 +85,7 @@ enum err access_check_search(struct tree *tree, const struct node_attr *attr,
                              const struct tree_identity *who)
 {
     if (who->zookeeper_len != 0) {
-        return acl_check_search(tree, attr, who);
+        return acl_barrier_of(tree, attr, who) == BARRIER_NONE ? ERR_OK : ERR_ACCESS;
     }
     enum err err = access_check(tree, attr, who, ACCESS_SEARCH);
     return err != ERR_OK && is_above_top(tree, attr->ino, who) ? ERR_OK : err;

@@ -48,12 +48,14 @@ enum err access_check_ancestors(struct tree *tree, uint64_t ino, const struct tr
 
 /* ---- nodes/acl.c ---- */
 
-/* True if this node never blocks access to its descendants. tree_guard_opens then returns true for every ZooKeeper
- * client and at every feature level. */
+/* True if this node never blocks access to its descendants. That holds for every ZooKeeper client and at every
+ * feature level. */
 bool acl_opens_to_all(const struct node_attr *attr);
-/* Checks that a ZooKeeper client may access the descendants of this node. Fails with ERR_ACCESS if not. */
-enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
-                          const struct tree_identity *who);
+/* Loads the node's ACL, which is valid until the next one is loaded. */
+struct tree_guard acl_load(struct tree *tree, const struct node_attr *attr);
+/* Returns the barrier of a directory for a ZooKeeper client, and records it for tree_refused_by_mode. */
+enum acl_barrier acl_barrier_of(struct tree *tree, const struct node_attr *dir,
+                                const struct tree_identity *who);
 /* Checks that a ZooKeeper client may remove this node. The client must already have DELETE permission on `parent`.
  * Fails with ERR_ACCESS if the node is protected nevertheless. */
 enum err acl_check_removal(struct tree *tree, const struct node_attr *parent,
@@ -63,6 +65,9 @@ void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_chang
 /* Sets the node's ZooKeeper ACL, or removes the ACL if `list` is empty. If the node is not native, its mode follows the
  * ACL: the read bits for group and others are set or cleared. Call node_store next. */
 void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len);
+/* Gives a new native node without an ACL the ACL of its directory, unless that allows everything to everybody. The lines
+ * for world:anyone keep only their read permission. Call node_store next. */
+void acl_inherit(struct tree *tree, const struct node_attr *dir, struct node_attr *attr);
 
 /* Fails with ERR_BUSY if the node has the lifetime `lock` and ends with a session other than `session`. Files that were
  * made inside a lock pass. Call before the node is removed, renamed or replaced, and before a name in it is added or

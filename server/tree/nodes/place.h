@@ -17,7 +17,7 @@ struct place {
     bool has_node;
     uint64_t moved;        /* after a lookup by path, the highest attr.moved along the path */
     bool is_short;         /* found by its short name, which is not a stable identifier */
-    bool hides_native;     /* the root hides native nodes from this ZooKeeper client */
+    bool hides_native;     /* an ancestor is a BARRIER_NATIVE for this ZooKeeper client */
     struct node_name name; /* points into name_bytes */
     uint8_t name_bytes[NAME_BYTES_MAX];
     struct node slots[2];
@@ -25,8 +25,9 @@ struct place {
 
 /* Cached facts about the ancestors of path_cache's directory. */
 struct path_above {
-    uint64_t moved; /* the highest attr.moved along the path */
-    bool is_open;   /* every ZooKeeper client may traverse all the ancestors */
+    uint64_t moved;    /* the highest attr.moved along the path */
+    bool is_open;      /* every ZooKeeper client may traverse all the ancestors */
+    bool hides_native; /* place.hides_native for the client in path_cache.ids */
 };
 
 /* Caches the directory of the last resolved path, because the next path often passes through the same directory. */
@@ -34,11 +35,12 @@ struct path_cache {
     struct buffer path; /* the directory's path, or empty if nothing is cached */
     uint64_t parent;    /* ino of the cached directory's parent */
     struct path_above above;
+    /* Unless above.is_open: the ids of a ZooKeeper client that may traverse all the ancestors, or empty. */
+    struct buffer ids;
 };
 
-/* Call whenever a node is stored. Clears path_above.is_open if the node's permissions might block a ZooKeeper client.
- * The reason is that the node could be an ancestor of the cached directory. */
-void path_cache_note_stored(struct tree *tree, const struct node_attr *attr);
+/* Call whenever the mode or an ACL of a node may have changed. The node could be an ancestor of the cached directory. */
+void path_cache_note_permissions(struct tree *tree, const struct node_attr *attr);
 
 void place_init(struct place *place);
 /* Loads the node `ino` into *out, without permission checks. Returns false if there is no such node. */

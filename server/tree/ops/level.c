@@ -139,6 +139,7 @@ enum err tree_level_raise(struct apply *apply, const void *message)
         return ERR_OK;
     }
     tree->feature_level = op->level;
+    path_cache_clear(tree); /* It has the results of the old access rules. */
     put_be32(bytes, op->level);
     tree->digest = digest_with(tree->digest, bytes, sizeof(bytes));
     if (!is_counted && op->level >= FEATURE_ZOOKEEPER) {
