@@ -19,6 +19,8 @@ trap 'rm -rf --one-file-system "$old"' EXIT
 chmod 755 "$old"
 git archive "$release" | tar -C "$old" -x
 cd "$old"
+# The upgrade step for ZooKeeper clients.
+sed -i "/^            printf 'http = /i [[ \${SETTINGS:-} == *'plain = '* ]] || echo 'plain = loopback'" tests/lib/ensemble.bash
 make -s -j"$(nproc)" everything >/dev/null
 # The tests with systemd make their packages of this directory.
 cp "$NEW_BIN"/quorum* build/release/bin

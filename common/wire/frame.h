@@ -21,6 +21,7 @@
 #include "common/base/err.h"
 
 #define FRAME_HEADER_BYTES 24u
+#define PROTOCOL_VERSION   1u /* of the messages in the frames (ClientHello.version) */
 
 /* One checked frame; points into the bytes that were parsed. */
 struct frame {

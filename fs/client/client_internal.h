@@ -11,7 +11,6 @@
 #include "fs/client/call.h"
 #include "fs/client/servers.h"
 
-#define PROTOCOL_VERSION   1u
 #define NODES_PER_MESSAGE  1024u /* nodes in one Forget or Reclaim */
 #define RECLAIMS_IN_FLIGHT 4u    /* unanswered Reclaim messages */
 

@@ -12,6 +12,7 @@
 #include "common/base/check.h"
 #include "common/base/version.h"
 #include "common/net/pieces.h"
+#include "common/wire/frame.h"
 #include "fs/client/client_internal.h"
 #include "fs/client/relay_socket.h"
 

@@ -38,7 +38,7 @@ denied(zk.get, "/mine")'
     start
     anonymous() { timeout 20 openssl s_client -quiet -connect "$(address 1)" -CAfile ca.pem <<<srvr | grep -q '^Mode:'; }
     run ! anonymous
-    restart_with '1i plain = everywhere'
+    restart_with 's/^plain = .*/plain = everywhere/'
     wait_for 10 anonymous
     zk 'support.kazoo(address.replace("127.0.0.1", "localhost"), use_ssl=True, ca="ca.pem").create("/anonymous")'
 }
@@ -114,4 +114,18 @@ ask_srvr()
     rm ca.pem
     run -1 ca client web2
     says "ca.pem: No such file"
+}
+
+@test "a client with a certificate needs no setting plain, and --check does not warn of it" {
+    start
+    restart_with '/^plain = /d'
+    "$PYTHON" -W ignore - "localhost:${CLIENT_PORTS[1]}" "$T/1/conf" "$QUORUMFS_BIN/quorumd" <<'END'
+import subprocess, sys
+from kazoo.client import KazooClient
+zk = KazooClient(sys.argv[1], use_ssl=True, ca='ca.pem', certfile='web1.pem', keyfile='web1.key')
+zk.start(60)
+zk.create('/mine')
+assert b'ZooKeeper' not in subprocess.run([sys.argv[3], '--config', sys.argv[2], '--check'], capture_output=True, check=True).stderr
+zk.stop()
+END
 }

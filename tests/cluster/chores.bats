@@ -87,7 +87,7 @@ start_hosts()
     [ ! -e web1.key ]
 }
 
-@test "the manual's HTTP port serves no file, and a replica warns if that is not decided" {
+@test "the manual's HTTP port serves no file, unless http_tree is set" {
     needs_network
     A=
     write_configs 1
@@ -101,12 +101,10 @@ start_hosts()
     start_alone
     ctl 1 create /file content
     prints '*not shown*' get '/tree?path=/file'
-    not has_logged 1 http_shows_tree
     stop_replica 1
-    configure 1 http_tree
+    configure 1 http_tree true
     start_alone
     prints '*content*' get '/tree?path=/file'
-    has_logged 1 'level=warn .*event=http_shows_tree .*http_tree = false'
 }
 
 @test "replicas, a mount and an agent go back to the previous release, and unknown settings show before the next boot" {

@@ -131,7 +131,7 @@ own_network() { echo "nsenter --net=/proc/$NETWORK/ns/net"; }
     NETWORK=$!
     wait_for 10 test -e "$T/up"
     HTTP=(none 0.0.0.0:8080)
-    PREFIX=own_network start_ensemble 1
+    SETTINGS='http_tree = true' PREFIX=own_network start_ensemble 1
     ctl 1 key add web1 >"$T/web1.key"
     ctl 1 key add spare >/dev/null
     ctl 1 --key "$T/web1.key" ls /

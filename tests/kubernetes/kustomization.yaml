@@ -16,4 +16,4 @@ patches:
           spec:
             containers:
               - name: replica
-                env: [{name: QUORUMFS_SETTINGS, value: zk_publish_addresses = true}]
+                env: [{name: QUORUMFS_SETTINGS, value: "zk_publish_addresses = true\nplain = loopback"}]

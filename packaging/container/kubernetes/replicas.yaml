@@ -87,7 +87,7 @@ spec:
               value: /etc/quorumfs/secrets
             - name: QUORUMFS_SETTINGS
               value: |
-                # ZooKeeper clients of other pods need this line, unless they have certificates:
+                # ZooKeeper clients need this line, unless they have certificates:
                 #plain = everywhere
           ports:
             - {name: clients, containerPort: 2181}
