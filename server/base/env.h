@@ -320,9 +320,3 @@ struct client_origin {
     char address[128];           /* for log and status */
     char subject[SUBJECT_BYTES]; /* subject of the client's certificate; "": none */
 };
-
-/* True if the client has a key or a certificate, or the socket trusts it. The setting `plain` is about all others. */
-static inline bool client_is_identified(const struct client_origin *origin)
-{
-    return origin->trusted || origin->key != 0 || origin->subject[0] != '\0';
-}

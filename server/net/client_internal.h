@@ -30,7 +30,8 @@ struct client_conn {
     TAILQ_ENTRY(client_conn) in_silent;
     enum conn_state state;
     bool is_refused; /* the client is remote and unencrypted, and the configuration forbids that */
-    bool is_silent;  /* in conns->silent: no complete message received yet */
+    bool is_encrypted;    /* its TLS handshake is complete */
+    bool is_silent;       /* in conns->silent: no complete message received yet */
     bool takes_pieces;    /* ClientHello.takes_pieces */
     bool has_used_outbox; /* since the outbox and the stream were last both empty */
     struct client_conns *conns;

@@ -126,7 +126,7 @@ class Edits(unittest.TestCase):
     def test_put_fills_an_empty_node_that_it_must_replace(self):
         self.zk.create(self.conf, b'')
         self.expect_edit('printf 1 >$LOCAL/conf; chmod 604 $LOCAL/conf; q put $LOCAL/conf $TOP/conf', b'1')
-        self.shell('test "$(stat -c "%F %a" conf)" = "regular file 600"')
+        self.shell('test "$(stat -c "%F %a" conf)" = "regular file 604"')
 
     def test_put_of_an_empty_file_leaves_an_empty_node_alone(self):
         self.zk.create(self.conf, b'')

@@ -41,7 +41,8 @@ enum err tree_acl(struct tree *tree, const struct tree_address *at, const struct
                   struct node_attr *out_attr, struct buffer *out, bool *out_of_mode);
 /* Gets the ACL that grants in ZooKeeper what clients may do with the node here, by all the rules above. It equals the
  * stored ACL unless a mode or an ancestor takes something away, and it is never empty. The ancestors of a past node do
- * not count. Needs no permission on the node. Fails like tree_lookup. */
+ * not count. The ids of an ancestor's ACL are left out if who->key is set for a native caller; a ZooKeeper client
+ * that may not set that ACL gets only its own. Needs no permission on the node. Fails like tree_lookup. */
 enum err tree_effective_acl(struct tree *tree, const struct tree_address *at,
                             const struct tree_identity *who, struct node_attr *out_attr,
                             struct buffer *out);

@@ -16,7 +16,7 @@ struct derivation {
     struct tree_guard node;
     bool has_ancestors;
     uint64_t parent;
-    bool free_of_modes;
+    const struct tree_identity *caller;
     struct buffer *out;
 };
 
@@ -46,7 +46,7 @@ static struct tree_identity client_of(const struct derivation *work, const struc
 {
     return (struct tree_identity){.zookeeper = list->data + start,
                                   .zookeeper_len = end - start,
-                                  .free_of_modes = work->free_of_modes};
+                                  .free_of_modes = work->caller->free_of_modes};
 }
 
 /* Returns the permissions that the node itself denies to a client. */
@@ -117,9 +117,27 @@ static enum err add_passing_ids(const struct derivation *work, const struct buff
     return err;
 }
 
+/* Copies the lines of an ancestor's ACL that the caller may learn. A digest id holds the hash of a password. */
+static enum err copy_visible_lines(const struct derivation *work, const struct tree_guard *dir,
+                                   struct buffer *out)
+{
+    const struct tree_identity *caller = work->caller;
+    bool sees_all = caller->zookeeper_len != 0
+                        ? tree_guard_grants(work->tree, dir, caller, ACL_ADMIN)
+                        : caller->key == 0;
+    struct acl_line line;
+
+    for (size_t start = 0, at = 0; acl_next(dir->acl, dir->acl_len, &at, &line); start = at) {
+        if (sees_all || tree_acl_grants(dir->acl + start, at - start, caller, ACL_ALL)) {
+            (void)buffer_append(out, dir->acl + start, at - start);
+        }
+    }
+    return out->err;
+}
+
 static enum err derive(const struct derivation *work, const struct buffer *own)
 {
-    const struct tree_identity anyone = {.free_of_modes = work->free_of_modes};
+    const struct tree_identity anyone = {.free_of_modes = work->caller->free_of_modes};
     struct buffer above = {0};
 
     if (!find_barrier(work, &anyone)) {
@@ -127,7 +145,7 @@ static enum err derive(const struct derivation *work, const struct buffer *own)
     }
     /* A client must pass every barrier, so the ACL of any one of them names all candidates. */
     const struct tree_guard barrier = acl_load(work->tree, &work->tree->scratch.walker.attr);
-    enum err err = buffer_append(&above, barrier.acl, barrier.acl_len);
+    enum err err = copy_visible_lines(work, &barrier, &above);
     if (err == ERR_OK) {
         err = add_passing_ids(work, own);
     }
@@ -156,7 +174,7 @@ enum err tree_effective_acl(struct tree *tree, const struct tree_address *at,
             .node = {.attr = out_attr, .acl = own.data, .acl_len = own.len},
             .has_ancestors = out_attr->ino != ROOT_INO && out_attr->past_zxid == 0,
             .parent = place->has_parent ? place->parent->attr.ino : out_attr->parent,
-            .free_of_modes = who->free_of_modes,
+            .caller = who,
             .out = out};
         err = derive(&work, &own);
     }

@@ -40,20 +40,22 @@ static enum err read_as(ProtobufCBinaryData ids, const char *path)
 #define stranger_reads(path) read_as(BYTES("\0\0\0\0" ANYONE), path)
 #define app_reads(path)      read_as(BYTES("\0\0\0\0" APP), path)
 
-static void expect_acl(const char *path, const char *wanted)
+static void expect_acl_for(const struct tree_identity *who, const char *path, const char *wanted)
 {
     struct buffer acl = {0};
     struct buffer text = {0};
     struct node_attr attr;
 
-    become_trusted();
-    assert_ok(tree_effective_acl(TREE, ADDRESS(BY_PATH(path)), current_reader(), &attr, &acl));
+    assert_ok(tree_effective_acl(TREE, ADDRESS(BY_PATH(path)), who, &attr, &acl));
     assert_ok(acl_print(acl.data, acl.len, &text));
     assert_ok(buffer_append_u8(&text, 0));
     assert_string_equal((const char *)text.data, wanted);
     buffer_done(&acl);
     buffer_done(&text);
 }
+
+#define expect_acl(path, wanted) \
+    expect_acl_for(&(struct tree_identity){.trusted = true}, path, wanted)
 
 TEST_F(chmod_closes_the_stored_nodes_of_clients_from_its_level_on)
 {
@@ -124,6 +126,19 @@ TEST_F(the_effective_acl_names_only_those_who_pass_every_directory)
     assert_err(read_as(BYTES("\0\0\0\0" OTHER), "/d/sub/f"), ERR_ACCESS);
 }
 
+TEST_F(the_effective_acl_shows_no_id_of_an_ancestor_that_the_caller_may_not_learn)
+{
+    raise_level(FEATURE_CLOSED_NODES);
+    client_makes("/d", BYTES("\0\0\0\1" OTHER "\0\0\0\x1f" APP));
+    client_makes("/d/sub", NO_ACL);
+    make_with("/d/sub/f", NODE_FILE, .mode = 0644);
+    become_app();
+    expect_acl_for(current_reader(), "/d/sub/f", "sasl:other:r,sasl:app:r");
+    become_client_with(BYTES("\0\0\0\0" OTHER));
+    expect_acl_for(current_reader(), "/d/sub/f", "sasl:other:r");
+    expect_acl_for(&(struct tree_identity){.trusted = true, .key = 1}, "/d/sub/f", "world:anyone:");
+}
+
 TEST_F(a_native_node_inherits_a_restrictive_acl_from_its_level_on)
 {
     client_makes("/d", READABLE_ACL);
@@ -154,6 +169,15 @@ TEST_F(inheriting_gives_strangers_nothing)
     become_trusted();
     make_with("/f", NODE_FILE, .mode = 0600);
     assert_err(app_reads("/f"), ERR_ACCESS);
+}
+
+/* `quorumctl create --plain --mode 600` with a zk_default_acl. */
+TEST_F(the_acl_of_a_new_node_does_not_open_its_mode)
+{
+    raise_level(FEATURE_CLOSED_NODES);
+    make_with("/p", NODE_PLAIN, .mode = 0600, .acl = READABLE_ACL);
+    expect_attr("/p", .mode == 0600);
+    assert_err(stranger_reads("/p"), ERR_ACCESS);
 }
 
 TEST_F(a_closed_root_admits_the_clients_that_a_mount_has_named)
