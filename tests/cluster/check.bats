@@ -165,6 +165,9 @@ both_refuse_tree()
     echo nonsense >"$data/store/CURRENT"
     both_refuse "cannot open the data directory"
     undo_damage
+    configure 1 feature_level 23
+    both_refuse_tree "a newer quorumd is needed"
+    configure 1 feature_level
     start_replica 1
     ctl 1 --timeout 20 create /later x
     stop_replica 1

@@ -72,7 +72,7 @@ has_files()
     wait_for 20 test -S "$T/3/sock"
     mkdir "$T/early"
     # A replica without a leader serves mounts from an older state, but not from below the floor.
-    fails 1 '*' ctl 3 --timeout 7 snapshot save "$T/early/snapshot"
+    fails 1 '*' ctl 3 --timeout 7 snapshot save --stale "$T/early/snapshot"
     not grep 'event=serving' "$T/3/log"
     start_replica 1
     has_files 3
