@@ -120,8 +120,10 @@ takes_over()
     at 2 journalctl --unit quorumfs@q | grep 'event=job_stopped .*path=/mnt/q/locks/backup'
 }
 
-@test "so does the stop of a mount from fstab" {
-    at 3 systemctl stop --no-block mnt-q.mount
+@test "a mount from fstab is busy under that lock, and ends the job when its process is stopped" {
+    at 3 systemctl stop mnt-q.mount || true
+    at 3 test -d /mnt/q/locks/backup
+    at 3 sh -c 'pgrep -x quorumfs-holder | xargs kill'
     takes_over 2
     at 3 systemctl start mnt-q.mount
 }

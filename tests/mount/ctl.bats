@@ -220,6 +220,19 @@ PYTHON
     prints 2 grep -c 'the writer was killed' "$T/a.log"
 }
 
+@test "a mount that cannot see its callers drops a last line, and says so at the close" {
+    needs_root
+    mkdir "$T/c"
+    in_background unshare --pid --fork --kill-child "$QUORUMFS_BIN/quorumfs" -f "unix:$T/1/sock" "$T/c" 2>"$T/c.log"
+    MOUNTS+=(c)
+    wait_for 20 test -e "$T/c/.quorumfs"
+    printf 'create /q/a\ncreate /q/b' >"$T/lines"
+    fails_with 'Invalid argument' dd if="$T/lines" of="$T/c/.quorumfs/ctl"
+    wait_for 10 grep 'cannot see whether the writer was killed' "$T/c.log"
+    sync "$A"
+    lists "$A/q" a
+}
+
 @test "a file from Windows does the same as one from Unix" {
     printf '\xef\xbb\xbfcreate /q/port 8080\r\n\r\n \r\ncreate /q/flag\r\n' >"$T/lines"
     cat "$T/lines" >"$A/.quorumfs/ctl"
