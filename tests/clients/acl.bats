@@ -55,6 +55,8 @@ denied(zk.delete, "/g"); assert zk.exists("/f")'
     zk 'denied(zk.get, "/f"); denied(zk.get, "/d/f")' # An open ACL does not override a closed mode.
     run -0 ctl 1 acl --set world:anyone:r /p
     says 'warning: clients get only world:anyone:, ' chmod
+    sync "$A"
+    [ "$(getfattr --absolute-names --only-values -n user.znode.acl.stored "$A/p")" = world:anyone:r ]
     chmod o+rX "$A/f" "$A/d"
     zk 'zk.set("/f", b"y"); zk.create("/d/x"); zk.delete("/d/f")'
     setfattr -x user.znode.acl "$A/f"

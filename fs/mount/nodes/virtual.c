@@ -101,6 +101,11 @@ static enum err value_acl(struct source node, struct buffer *out)
     return acl_print(acl.data, acl.len, out);
 }
 
+static enum err value_stored_acl(struct source node, struct buffer *out)
+{
+    return acl_print(node.asked->acl.data, node.asked->acl.len, out);
+}
+
 /* A limit is shown only on the directory that has the quota. */
 static enum err write_limit(struct source node, uint64_t limit, struct buffer *out)
 {
@@ -169,6 +174,7 @@ static const struct virtual_value {
     {"holder", value_holder, true, false},
     {"writer", value_writer, true, false},
     {"acl", value_acl, true, false},
+    {"acl.stored", value_stored_acl, true, false},
     {"quota.nodes", value_quota_nodes, true, false},
     {"quota.bytes", value_quota_bytes, true, false},
     {"quota", value_quota, true, true},

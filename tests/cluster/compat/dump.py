@@ -38,7 +38,9 @@ def blocks(path):
     elif not is_dir:
         return
     for line in os.getxattr(path, 'user.znode').decode().splitlines():
-        if not line.startswith('holder'):
+        if line.startswith('acl.stored '):
+            yield line.replace('.stored', '', 1)
+        elif not line.startswith(('holder', 'acl ')):
             yield line
     yield from attributes(path, 'user.')
 

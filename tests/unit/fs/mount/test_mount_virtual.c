@@ -98,5 +98,6 @@ TEST(names_are_known_or_unknown_and_the_summary_has_a_line_for_each)
     assert_true(virtual_needs_replica("user.znode.quota"));
     assert_value(VIRTUAL, NODE(DIR, FD, ), ANSWER(),
                  "kind dir\nversion 0\ncversion 0\naversion 0\nczxid 77\nmzxid 0\npzxid 0\n"
-                 "children 0\nowner 0\nlifetime fd\nfence 77\nacl world:anyone:cdrwa\n");
+                 "children 0\nowner 0\nlifetime fd\nfence 77\nacl world:anyone:cdrwa\n"
+                 "acl.stored world:anyone:cdrwa\n");
 }
