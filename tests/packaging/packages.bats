@@ -96,6 +96,7 @@ is_left_alone
 cd /etc/quorumfs
 sed '/^[1-3] = /d' /usr/share/doc/quorumfs-server/examples/quorumd.conf.example >quorumd.conf
 echo '1 = 127.0.0.1:2888' >>quorumd.conf
+sed -i '1i plain = loopback' quorumd.conf
 (umask 077; head -c 32 /dev/urandom | base64 >peer.key)
 install -d -o quorumfs /run/quorumfs
 touch ca.key other.key
@@ -115,10 +116,16 @@ mount /mnt/q
 echo v1 >/mnt/q/conf
 [ "$(quorumctl get /conf)" = v1 ]
 
-: "an upgrade"
+: "an upgrade, with a ZooKeeper client that the next start would refuse"
+exec 5<>/dev/tcp/127.0.0.1/2181
+printf '\0\0\0\x2c\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x9c\x40\0\0\0\0\0\0\0\0\0\0\0\x10%16s' '' >&5 # a ConnectRequest
+[ "$(head -c 4 <&5 | wc -c)" = 4 ]
+sed -i '/^plain = /d' quorumd.conf
 cp -a /etc/quorumfs /run/before
 dpkg -i /mnt/debs/next-*.deb 2>&1 | tee /run/said
 grep 'continues with its old version' /run/said
+grep "connected ZooKeeper clients: 1, .*plain = loopback" /run/said
+exec 5<&-
 is_left_alone
 kill -0 "$replica"
 [ "$(cat /mnt/q/conf)" = v1 ]
