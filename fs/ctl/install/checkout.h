@@ -3,9 +3,9 @@
  * Copies a file or a directory of the tree, as of one moment, into a private local directory.
  *
  * The copy has the data, permission bits, ACLs and modification times of the nodes, and their owners and groups as far as
- * permissions.h can set them. Set-ID bits, other extended attributes, devices, FIFOs, sockets and left_out_of_copies are not copied. In the copy,
- * the owner is always allowed to read each file and change each directory. Symbolic links are copied and never
- * followed. If a directory has data of its own, that data appears as a file in the directory, as it does in mounts.
+ * permissions.h can set them. Set-ID bits, other extended attributes, devices, FIFOs, sockets and left_out_of_copies are not copied.
+ * In the copy, the owner is always allowed to read each file and change each directory. Symbolic links are copied and
+ * never followed. If a directory has data of its own, that data appears as a file in the directory, as it does in mounts.
  *
  * A copy of the past has the same kinds of nodes as a copy of the present. A subdirectory with a history of its own comes
  * from that history. Ephemeral nodes and subdirectories without a history are copied as they are now.
