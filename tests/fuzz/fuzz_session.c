@@ -12,7 +12,6 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/base/version.h"
 #include "server/clients/client.h"
 #include "server/zk/zk.h"
 #include "tests/lib/replica_fixture.h"
