@@ -16,6 +16,7 @@
 
 #include "common/base/check.h"
 #include "common/base/limits.h"
+#include "common/base/version.h"
 #include "common/host/parse.h"
 #include "common/wire/frame.h"
 #include "common/wire/wire.h"
@@ -250,6 +251,7 @@ static void introduce(struct strange *strange, const char *address)
     strange->fd = connect_to(address);
     strange->sequence = 0;
     append_number(&inner, 1, 1);
+    append_bytes(&inner, 30, QUORUMFS_RELEASE, strlen(QUORUMFS_RELEASE));
     append_bytes(&message, 1, inner.data, inner.len);
     send_message(strange, &message);
     message.len = 0;

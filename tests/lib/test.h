@@ -22,10 +22,10 @@
 
 /* Names the fixture of a file's TEST_F tests: its type, and the cmocka functions that run before and after each test.
  * Either function may be NULL. The type is `void` if `setup` stores no state. */
-#define FIXTURE(type, setup, teardown)                   \
-    typedef __typeof__(type) test_fixture;               \
-    static const CMFixtureFunction test_setup = (setup); \
-    static const CMFixtureFunction test_teardown = (teardown)
+#define FIXTURE(type, setup, teardown)                                           \
+    typedef __typeof__(type) test_fixture;                                       \
+    __attribute__((unused)) static const CMFixtureFunction test_setup = (setup); \
+    __attribute__((unused)) static const CMFixtureFunction test_teardown = (teardown)
 
 /* Defines a test with the file's fixture. In the body, `fixture` points to the state that `setup` stored. */
 #define TEST_F(name) TEST_WITH(name, test_setup, test_teardown)

@@ -66,6 +66,7 @@ int fixture_setup(void **state)
     struct tree_fixture *fixture = fixture_new();
 
     fixture_open(fixture, 1);
+    assert_int_equal(fixture_raise(fixture, FEATURE_LEVEL_MAX), ERR_OK);
     *state = fixture;
     return 0;
 }

@@ -24,14 +24,26 @@ extern struct tree_fixture *other_tree; /* the tree that was current before it, 
 #define TREE   (tested->tree)
 #define RESULT (tested->result)
 
-/* Gives each TEST_F of the file a new tree at this feature level, and calls `prepare` unless that is NULL. */
-#define TREE_FIXTURE(level, prepare)        \
-    static int setup(void **state)          \
-    {                                       \
-        (void)state;                        \
-        return steps_setup(level, prepare); \
-    }                                       \
+/* Gives each TEST_F of the file a new tree at the newest feature level, and calls `prepare` unless that is NULL. */
+#define TREE_FIXTURE(prepare)                     \
+    static int setup_at_level(uint32_t level)     \
+    {                                             \
+        return steps_setup(level, prepare);       \
+    }                                             \
+    static int setup(void **state)                \
+    {                                             \
+        (void)state;                              \
+        return setup_at_level(FEATURE_LEVEL_MAX); \
+    }                                             \
     FIXTURE(void, setup, steps_teardown)
+/* Defines a test of the rules by which old log entries are replayed. Its tree begins at this level. */
+#define TEST_AT_LEVEL(name, level)        \
+    static int name##_setup(void **state) \
+    {                                     \
+        (void)state;                      \
+        return setup_at_level(level);     \
+    }                                     \
+    TEST_WITH(name, name##_setup, steps_teardown)
 int steps_setup(uint32_t level, void (*prepare)(void));
 /* Checks both trees with fixture_recount, and frees them. */
 int steps_teardown(void **state);

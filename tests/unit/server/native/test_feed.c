@@ -3,6 +3,7 @@
  * Tests of the streams of changes: which client gets which changes, when, and how many at once. The replica has only
  * a tree, recent changes and streams.
  */
+#include "common/base/version.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/recent_changes.h"
@@ -61,6 +62,7 @@ static int setup(UNUSED void **state)
 {
     tree = fixture_new();
     fixture_open(tree, 1);
+    assert_ok(fixture_raise(tree, FEATURE_LEVEL_MAX));
     tree->identity.trusted = true;
     replica =
         (struct replica){.tree = tree->tree, .feeds = feeds_new(), .env.client_send = note_send};

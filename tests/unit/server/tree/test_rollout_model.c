@@ -15,7 +15,7 @@
 #define HOSTS 4u
 #define APP   "/config/app"
 
-TREE_FIXTURE(FEATURE_LEVEL_MAX, NULL);
+TREE_FIXTURE(NULL);
 
 /* A state of APP as a host has read it. Version 1 is the first. */
 struct reading {

@@ -10,7 +10,7 @@ enum {
     STAFF = 50
 };
 
-TREE_FIXTURE(FEATURE_BASE, NULL);
+TREE_FIXTURE(NULL);
 
 static void make_owned(const char *path, enum node_kind kind, uint32_t mode, uint32_t uid)
 {
@@ -183,7 +183,6 @@ static enum err set_delayed_permissions(uint32_t uid, uint32_t known_mode)
 
 TEST_F(a_delayed_change_of_mode_or_owner_yields_to_newer_changes)
 {
-    raise_level(FEATURE_PERMISSIONS);
     make_owned("/f", NODE_FILE, 0640, 0);
     change_mode("/f", 04600);
     assert_ok(set_delayed_permissions(0, 0640));

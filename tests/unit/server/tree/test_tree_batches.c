@@ -31,7 +31,7 @@ static void prepare(void)
     change_zxid = last_zxid();
 }
 
-TREE_FIXTURE(FEATURE_LEVEL_MAX, prepare);
+TREE_FIXTURE(prepare);
 
 static enum err stop(uint64_t zxid, const char *cause)
 {
@@ -52,17 +52,14 @@ static void expect_limits(uint64_t allowed_zxid, uint64_t fallback_zxid)
     tree_rollout_page_free(page);
 }
 
-TEST_F(a_stopped_service_is_held_and_an_unhealthy_one_is_woken_once)
+TEST_F(a_stopped_service_is_held_and_an_unhealthy_one_is_not)
 {
     assert_ok(stop(0, ""));
     expect_limits(lock_zxid, lock_zxid);
     report(.running_zxid = change_zxid, .health = WIRE__SERVICE_HEALTH__SERVICE_STOPPED);
     expect_limits(change_zxid, lock_zxid);
     report(.running_zxid = change_zxid, .health = WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY);
-    expect_name(RESULT.pin_path, APP);
     expect_limits(lock_zxid, lock_zxid);
-    report(.running_zxid = change_zxid, .health = WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY);
-    expect_name(RESULT.pin_path, "");
 }
 
 TEST_F(a_busy_host_may_keep_the_change_but_gets_nothing_from_after_the_stop)

@@ -13,7 +13,7 @@ static void prepare(void)
         history_with("/config", .action = WIRE__HISTORY_ACTION__HISTORY_KEEP, .keep_ms = 1000000));
 }
 
-TREE_FIXTURE(FEATURE_BYSTANDERS - 1, prepare);
+TREE_FIXTURE(prepare);
 
 static void refuse_as(Wire__AgentKind kind)
 {
@@ -40,7 +40,8 @@ static void expect_reports(bool without_bystanders, size_t count, Wire__AgentKin
     tree_rollout_page_free(page);
 }
 
-TEST_F(a_reader_is_a_bystander_only_from_that_level_on_whatever_kind_it_reports)
+TEST_AT_LEVEL(a_reader_is_a_bystander_only_from_that_level_on_whatever_kind_it_reports,
+              FEATURE_BYSTANDERS - 1)
 {
     const Wire__AgentKind kinds[] = {WIRE__AGENT_KIND__AGENT_KIND_RENDERS,
                                      WIRE__AGENT_KIND__AGENT_KIND_UNKNOWN};

@@ -6,7 +6,7 @@
 #include "tests/lib/rounds.h"
 #include "tests/lib/tree_steps.h"
 
-TREE_FIXTURE(FEATURE_LEVEL_MAX, NULL);
+TREE_FIXTURE(NULL);
 
 /* ---- the names of busy directories ---- */
 

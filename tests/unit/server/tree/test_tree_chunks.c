@@ -17,7 +17,7 @@ static void prepare(void)
     make_file("/f", "");
 }
 
-TREE_FIXTURE(FEATURE_ZOOKEEPER, prepare);
+TREE_FIXTURE(prepare);
 
 TEST_F(a_read_crosses_the_border_of_two_chunks)
 {

@@ -7,7 +7,7 @@
 
 #define NODES (2u * ENDING_NODES_MAX + 100u)
 
-TREE_FIXTURE(FEATURE_PARTS, NULL);
+TREE_FIXTURE(NULL);
 
 /* Makes the ephemeral nodes /0, /1 and so on. Returns their session. */
 static uint64_t own_nodes(size_t count)

@@ -10,7 +10,7 @@
 #define SAMPLES   9u
 #define MUTATIONS 20000u
 
-TREE_FIXTURE(FEATURE_BASE, NULL);
+TREE_FIXTURE(NULL);
 
 /* Keeps a copy of the last command, which must have succeeded. */
 static void keep(struct buffer *sample, enum err err)
@@ -57,8 +57,8 @@ TEST_F(any_bytes_give_the_same_result_on_every_replica)
     size_t malformed = 0;
 
     make_samples(samples);
-    start_tree(FEATURE_BASE);
-    start_tree(FEATURE_BASE);
+    start_tree(FEATURE_LEVEL_MAX);
+    start_tree(FEATURE_LEVEL_MAX);
     random_state = 42;
     for (size_t i = 0; i < MUTATIONS; i++) {
         mutate(&one_of(samples), &bytes);
@@ -100,7 +100,7 @@ TEST_F(an_entry_with_an_unknown_field_is_malformed)
     assert_err(fixture_apply_bytes(tested, tested->packed.data, tested->packed.len), ERR_MALFORMED);
 }
 
-TEST_F(values_out_of_bounds_are_malformed)
+TEST_AT_LEVEL(values_out_of_bounds_are_malformed, FEATURE_BASE)
 {
     static uint32_t groups[GROUPS_OLD_MAX + 1];
     const char *holder = repeated('h', HOLDER_BYTES_MAX + 1);
@@ -141,7 +141,7 @@ TEST_F(an_entry_without_a_command_advances_index_term_and_time)
     assert_int_not_equal(tree_digest(TREE), digest);
 }
 
-TEST_F(time_never_goes_back_at_the_first_level)
+TEST_AT_LEVEL(time_never_goes_back_at_the_first_level, FEATURE_BASE)
 {
     tested->now_ns = 5000;
     make_dir("/a");
@@ -152,7 +152,7 @@ TEST_F(time_never_goes_back_at_the_first_level)
 
 TEST_F(digests_that_have_differed_once_stay_different)
 {
-    start_tree(FEATURE_BASE);
+    start_tree(FEATURE_LEVEL_MAX);
     assert_int_equal(tree_digest(TREE), tree_digest(other_tree->tree));
     make_file("/a", "x");
     assert_ok(fixture_create(other_tree, "/a", NODE_FILE, "y"));

@@ -9,7 +9,7 @@ static void prepare(void)
     make_file("/f", "0123456789");
 }
 
-TREE_FIXTURE(FEATURE_BASE, prepare);
+TREE_FIXTURE(prepare);
 
 /* ---- data ---- */
 
@@ -21,7 +21,7 @@ TEST_F(a_patch_is_applied_in_the_order_of_its_fields)
     expect_data("/f", "01aXYdend");
 }
 
-TEST_F(only_emptying_and_refilling_a_file_with_content_is_not_in_place)
+TEST_AT_LEVEL(only_emptying_and_refilling_a_file_with_content_is_not_in_place, FEATURE_BASE)
 {
     assert_ok(write_with("/f", .append = wire_text("!")));
     expect_attr("/f", .in_place == false); /* Older replicas must build the same row. */
@@ -195,7 +195,6 @@ TEST_F(the_mtime_of_a_directory_is_the_time_of_its_children)
 
 TEST_F(the_time_of_the_data_of_a_directory_can_be_set)
 {
-    raise_level(FEATURE_ZOOKEEPER);
     make_dir("/d");
     assert_ok(set_attr("/d", .set_mtime = true, .mtime_ns = 11));
     assert_ok(set_attr("/d", .set_mtime = true, .mtime_ns = 22, .of_data = true));
@@ -205,7 +204,6 @@ TEST_F(the_time_of_the_data_of_a_directory_can_be_set)
 
 TEST_F(adding_or_removing_the_data_of_a_directory_changes_its_time)
 {
-    raise_level(FEATURE_ZOOKEEPER);
     make_dir("/d");
     int64_t empty_ns = attr_of("/d").children_mtime_ns;
     assert_ok(write_text("/d", "data"));
@@ -218,7 +216,7 @@ TEST_F(adding_or_removing_the_data_of_a_directory_changes_its_time)
     expect_attr("/d", .children_mtime_ns > full_ns);
 }
 
-TEST_F(a_trusted_write_clears_the_set_id_bits_only_when_asked)
+TEST_AT_LEVEL(a_trusted_write_clears_the_set_id_bits_only_when_asked, FEATURE_BASE)
 {
     change_mode("/f", 06755);
     assert_ok(write_text("/f", "by root"));
@@ -252,7 +250,6 @@ static enum err copy(const char *from, const char *to)
 
 TEST_F(a_patch_copies_the_data_of_another_file)
 {
-    raise_level(FEATURE_POSIX);
     make_file("/to", "longer than the source");
     assert_ok(copy("/f", "/to"));
     expect_data("/to", "0123456789+");
@@ -267,7 +264,6 @@ TEST_F(large_data_is_copied_whole)
 {
     const uint64_t bytes = 9 * DATA_CHUNK_BYTES + 5; /* more than a patch rewrites in one step */
 
-    raise_level(FEATURE_POSIX);
     for (uint64_t at = 0; at < bytes; at += DATA_CHUNK_BYTES / 2) {
         ProtobufCBinaryData mark = wire_bytes(&at, at + sizeof(at) <= bytes ? sizeof(at) : 5);
         assert_ok(write_with("/f", .bytes_max = FILE_BYTES_LIMIT, RANGES(RANGE(at, mark))));
@@ -283,7 +279,6 @@ TEST_F(large_data_is_copied_whole)
 
 TEST_F(copying_a_file_needs_read_permission)
 {
-    raise_level(FEATURE_POSIX);
     change_mode("/f", 0600);
     make_with("/to", NODE_FILE, .mode = 0666);
     become_user(1000);
@@ -296,7 +291,6 @@ TEST_F(copying_a_file_needs_read_permission)
 
 TEST_F(a_write_stores_the_times_that_were_seen_and_keeps_the_time_of_its_entry_beside_them)
 {
-    raise_level(FEATURE_AS_LOCAL);
     tested->identity.writer = wire_text("host 0 git");
     tested->now_ns = 9000;
     assert_ok(write_with("/f", .seen_mtime_ns = 5000, .seen_ctime_ns = 6000));
@@ -316,7 +310,6 @@ TEST_F(a_write_stores_the_times_that_were_seen_and_keeps_the_time_of_its_entry_b
 
 TEST_F(seen_times_do_not_take_a_ctime_back_or_date_a_file_far_ahead)
 {
-    raise_level(FEATURE_AS_LOCAL);
     tested->now_ns = 9000;
     assert_ok(write_with("/f", .seen_ctime_ns = attr_of("/f").ctime_ns - 1));
     expect_attr("/f", .ctime_ns == 9000);
@@ -334,7 +327,7 @@ static uint32_t mode_after_write(uint32_t mode, uint32_t gid)
     return attr_of("/f").mode;
 }
 
-TEST_F(a_member_of_the_group_keeps_set_group_id_unless_the_group_may_execute)
+TEST_AT_LEVEL(a_member_of_the_group_keeps_set_group_id_unless_the_group_may_execute, FEATURE_BASE)
 {
     raise_level(FEATURE_AS_LOCAL - 1);
     assert_int_equal(mode_after_write(06666, 50), 0666);

@@ -16,7 +16,7 @@ static void prepare(void)
     assert_ok(set_history("/h", KEEP));
 }
 
-TREE_FIXTURE(FEATURE_HISTORY, prepare);
+TREE_FIXTURE(prepare);
 
 #define make_staging_dir(path) \
     make_with(path, NODE_DIR, .mode = 0700, .ephemeral = true, .staging = true)
@@ -63,7 +63,7 @@ TEST_F(only_root_sets_a_history_and_only_on_persistent_directories)
     assert_err(set_history("/h", FORGET), ERR_PERM);
 }
 
-TEST_F(a_history_needs_its_level)
+TEST_AT_LEVEL(a_history_needs_its_level, FEATURE_HISTORY)
 {
     start_tree(FEATURE_HISTORY - 1);
     assert_err(set_history("/", KEEP), ERR_MALFORMED);
@@ -113,7 +113,7 @@ TEST_F(no_history_moves_into_a_staging_directory)
     assert_ok(exchange("/s/new", "/o"));
 }
 
-TEST_F(no_history_moves_below_a_directory_that_ends_with_a_session)
+TEST_AT_LEVEL(no_history_moves_below_a_directory_that_ends_with_a_session, FEATURE_HISTORY)
 {
     make_ephemeral("/e", NODE_DIR);
     assert_err(rename_node("/h", "/e/h"), ERR_HAS_HISTORY);
@@ -347,7 +347,7 @@ static void make_large(uint64_t offset)
                          .append = wire_text("end"), .bytes_max = FILE_BYTES_LIMIT));
 }
 
-TEST_F(emptying_a_large_file_takes_several_iterations)
+TEST_AT_LEVEL(emptying_a_large_file_takes_several_iterations, FEATURE_HISTORY)
 {
     make_large(16 * MIB);
     assert_ok(write_text("/h/f", ""));
@@ -397,7 +397,6 @@ TEST_F(data_that_a_private_file_still_has_needs_todays_permission)
     static const char *const files[] = {"/h/same",  "/h/longer", "/h/replaced",
                                         "/h/dir/f", "/h/moved",  "/h/other"};
 
-    raise_level(FEATURE_ROLLOUTS);
     make_dir("/h/dir");
     make_with("/h/copy", NODE_FILE, .mode = 0666);
     for (size_t i = 0; i < COUNT(files); i++) {

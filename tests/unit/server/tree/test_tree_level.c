@@ -13,9 +13,9 @@
 
 #define expect_level(level) assert_int_equal(tree_feature_level(TREE), level)
 
-TREE_FIXTURE(FEATURE_BASE, NULL);
+TREE_FIXTURE(NULL);
 
-TEST_F(an_entry_raises_the_level_and_it_stays)
+TEST_AT_LEVEL(an_entry_raises_the_level_and_it_stays, FEATURE_BASE)
 {
     expect_level(FEATURE_BASE);
     raise_level(FEATURE_FILES);
@@ -27,7 +27,7 @@ TEST_F(an_entry_raises_the_level_and_it_stays)
     expect_level(FEATURE_FILES);
 }
 
-TEST_F(the_level_never_falls)
+TEST_AT_LEVEL(the_level_never_falls, FEATURE_BASE)
 {
     raise_level(5);
     raise_level(2);
@@ -35,7 +35,7 @@ TEST_F(the_level_never_falls)
     expect_level(5);
 }
 
-TEST_F(the_digest_covers_the_level)
+TEST_AT_LEVEL(the_digest_covers_the_level, FEATURE_BASE)
 {
     start_tree(FEATURE_BASE);
     assert_int_equal(tree_digest(TREE), tree_digest(other_tree->tree));
@@ -44,7 +44,7 @@ TEST_F(the_digest_covers_the_level)
     assert_int_not_equal(tree_digest(TREE), tree_digest(other_tree->tree));
 }
 
-TEST_F(a_raise_to_level_zero_or_by_a_client_is_malformed)
+TEST_AT_LEVEL(a_raise_to_level_zero_or_by_a_client_is_malformed, FEATURE_BASE)
 {
     Wire__FeatureLevelOp *op = WIRE(FeatureLevelOp, feature_level_op, .level = FEATURE_FILES);
 
@@ -68,7 +68,7 @@ static void reopen_with_row(uint8_t format, size_t len)
     reopen();
 }
 
-TEST_F(the_tree_reads_the_state_rows_of_older_programs)
+TEST_AT_LEVEL(the_tree_reads_the_state_rows_of_older_programs, FEATURE_BASE)
 {
     uint64_t digest = tree_digest(TREE);
     uint64_t index = last_zxid();
@@ -103,7 +103,7 @@ static void expect_only_from(uint32_t level, const char *feature, const Wire__Re
     start_tree(FEATURE_BASE);
 }
 
-TEST_F(each_new_operation_and_field_needs_its_level)
+TEST_AT_LEVEL(each_new_operation_and_field_needs_its_level, FEATURE_BASE)
 {
     expect_only_from(FEATURE_FILES, "stage", REQUEST_UPLOAD(1, .append = wire_text("x")));
     expect_only_from(FEATURE_FILES, "xattr", REQUEST_XATTR(AT_ROOT, .name = wire_text("user.a")));
@@ -131,7 +131,7 @@ TEST_F(each_new_operation_and_field_needs_its_level)
                      REQUEST_REMOVE(AT_INO(RESULT.ino), .owned = true));
 }
 
-TEST_F(enforcing_limits_needs_its_level)
+TEST_AT_LEVEL(enforcing_limits_needs_its_level, FEATURE_BASE)
 {
     tested->enforces_limits = true;
     assert_err(create_node("/d", NODE_DIR, ""), ERR_MALFORMED);
@@ -141,7 +141,7 @@ TEST_F(enforcing_limits_needs_its_level)
 
 /* An older replica rejects an unknown field whatever its value, so a newer replica must reject it too. A check of the
  * unpacked message is not enough, because there a field with the value 0 looks absent. */
-TEST_F(a_new_field_with_the_value_zero_needs_the_level_too)
+TEST_AT_LEVEL(a_new_field_with_the_value_zero_needs_the_level_too, FEATURE_BASE)
 {
     /* Session, epoch and sequence number of this command are 1, and its identity is trusted. It writes 0 bytes to the
      * root, and its field `upload` is present with the value 0. */
@@ -154,7 +154,7 @@ TEST_F(a_new_field_with_the_value_zero_needs_the_level_too)
 }
 
 /* The tree must refuse the length and save that answer for a replay, exactly as an older replica does. */
-TEST_F(the_old_limit_of_data_applies_at_the_first_level)
+TEST_AT_LEVEL(the_old_limit_of_data_applies_at_the_first_level, FEATURE_BASE)
 {
     Wire__Request *write =
         REQUEST_WRITE(AT("/"), .truncate = true, .truncate_bytes = FILE_BYTES_MAX + 1);
@@ -164,7 +164,7 @@ TEST_F(the_old_limit_of_data_applies_at_the_first_level)
     assert_true(RESULT.replayed);
 }
 
-TEST_F(more_sessions_are_opened_only_from_the_level_of_fleets_on)
+TEST_AT_LEVEL(more_sessions_are_opened_only_from_the_level_of_fleets_on, FEATURE_BASE)
 {
     start_tree(FEATURE_FLEETS - 1);
     for (uint32_t i = 1; i < OLD_FLEET_LIMIT; i++) { /* The fixture has one session. */
@@ -195,7 +195,7 @@ static void set_key_count(uint64_t count)
     reopen();
 }
 
-TEST_F(more_keys_are_added_only_from_the_level_of_fleets_on)
+TEST_AT_LEVEL(more_keys_are_added_only_from_the_level_of_fleets_on, FEATURE_BASE)
 {
     start_tree(FEATURE_FLEETS - 1);
     set_key_count(OLD_FLEET_LIMIT - 1);

@@ -10,7 +10,7 @@
     assert_int_equal(tree_session_ephemerals(TREE, session), count)
 #define remove_owned(ino) apply(REQUEST_REMOVE(AT_INO(ino), .owned = true))
 
-TREE_FIXTURE(FEATURE_ZOOKEEPER, NULL);
+TREE_FIXTURE(NULL);
 
 /* ---- the lifetime of a directory ---- */
 
@@ -94,13 +94,13 @@ static void make_lock(void)
     make_file("/lock/pid", NULL);
 }
 
-TEST_F(the_lifetime_lock_needs_its_level)
+TEST_AT_LEVEL(the_lifetime_lock_needs_its_level, FEATURE_ZOOKEEPER)
 {
     raise_level(FEATURE_JOBS);
     assert_err(set_lifetime("/", LIFE_LOCK), ERR_MALFORMED);
 }
 
-TEST_F(another_session_can_only_take_files_out_of_a_lock_or_break_it)
+TEST_AT_LEVEL(another_session_can_only_take_files_out_of_a_lock_or_break_it, FEATURE_ZOOKEEPER)
 {
     make_lock();
     reopen();
@@ -215,7 +215,7 @@ TEST_F(a_directory_with_children_or_an_owner_cannot_move_to_another_session)
     assert_ok(rename_node("/b", "/d/b"));
 }
 
-TEST_F(the_number_of_nodes_that_end_with_a_session_is_limited)
+TEST_AT_LEVEL(the_number_of_nodes_that_end_with_a_session_is_limited, FEATURE_ZOOKEEPER)
 {
     make_ephemeral("/d", NODE_DIR);
     make_file("/f", NULL);
@@ -235,7 +235,7 @@ TEST_F(the_number_of_nodes_that_end_with_a_session_is_limited)
     expect_node_count(4);
 }
 
-TEST_F(nodes_made_below_the_level_are_counted_when_it_is_raised)
+TEST_AT_LEVEL(nodes_made_below_the_level_are_counted_when_it_is_raised, FEATURE_ZOOKEEPER)
 {
     start_tree(FEATURE_BASE);
     uint64_t first = tested->session;
@@ -263,7 +263,7 @@ TEST_F(nodes_made_below_the_level_are_counted_when_it_is_raised)
 
 /* ---- removal by the owner ---- */
 
-TEST_F(an_owner_removes_its_directory_with_everything_below_it)
+TEST_AT_LEVEL(an_owner_removes_its_directory_with_everything_below_it, FEATURE_ZOOKEEPER)
 {
     make_ephemeral("/lock", NODE_DIR);
     uint64_t ino = RESULT.ino;

@@ -4,7 +4,7 @@
  */
 #include "tests/lib/tree_steps.h"
 
-TREE_FIXTURE(FEATURE_LINKS, NULL);
+TREE_FIXTURE(NULL);
 
 TEST_F(all_names_share_data_and_attributes)
 {
@@ -151,7 +151,7 @@ TEST_F(impossible_links_are_refused)
     assert_ok(link_node("/a", "/more"));
 }
 
-TEST_F(a_link_needs_its_level)
+TEST_AT_LEVEL(a_link_needs_its_level, FEATURE_LINKS)
 {
     start_tree(FEATURE_LINKS - 1);
     make_file("/a", "text");
@@ -277,7 +277,7 @@ TEST_F(an_ephemeral_directory_takes_only_its_own_names_along)
 }
 
 /* Otherwise a lock file would stay although its creator was told that the link failed. */
-TEST_F(a_cancelled_link_is_removed_again)
+TEST_AT_LEVEL(a_cancelled_link_is_removed_again, FEATURE_LINKS)
 {
     make_file("/tmp", "text");
     assert_ok(link_node("/tmp", "/lock"));

@@ -24,7 +24,7 @@ static void open_sessions(void)
     }
 }
 
-TREE_FIXTURE(FEATURE_LEVEL_MAX, open_sessions);
+TREE_FIXTURE(open_sessions);
 
 static enum err flock(size_t session, enum lock_type type, bool wait)
 {

@@ -55,7 +55,7 @@ static void count_reads(void)
     TREE = tree_new(&kv);
 }
 
-TREE_FIXTURE(FEATURE_ZOOKEEPER, count_reads);
+TREE_FIXTURE(count_reads);
 
 /* Locks or unlocks the root. Returns true if the request waits. */
 static bool waits(enum lock_space space, uint64_t owner, enum lock_type type, uint64_t start,

@@ -613,9 +613,9 @@ static void expect_same_rows(void)
     }
 }
 
-TREE_FIXTURE(FEATURE_SUBTREES, NULL);
+TREE_FIXTURE(NULL);
 
-TEST_F(the_tree_agrees_with_a_naive_model_and_with_a_replay)
+TEST_AT_LEVEL(the_tree_agrees_with_a_naive_model_and_with_a_replay, FEATURE_SUBTREES)
 {
     static enum err (*const steps[])(const char *path) = {
         step_create, step_create, step_create, step_write, step_write, step_remove,

@@ -25,7 +25,7 @@ static void close_and_begin(void)
     assert_ok(begin_move());
 }
 
-TREE_FIXTURE(FEATURE_MOVES, close_and_begin);
+TREE_FIXTURE(close_and_begin);
 
 static enum err import(uint64_t id)
 {

@@ -15,7 +15,7 @@ static void prepare(void)
     make_file("/f", "old");
 }
 
-TREE_FIXTURE(FEATURE_ZOOKEEPER, prepare);
+TREE_FIXTURE(prepare);
 
 static enum err err_of(size_t part)
 {
@@ -145,7 +145,7 @@ TEST_F(a_cancel_undoes_a_single_create_and_no_other_transaction)
     expect_data("/d/x", "text");
 }
 
-TEST_F(an_invalid_transaction_is_malformed)
+TEST_AT_LEVEL(an_invalid_transaction_is_malformed, FEATURE_ZOOKEEPER)
 {
     Wire__Request *uploaded = TRANSACTION(PART_WRITE_WITH("/f", .upload = 1, .upload_parts = 1));
     Wire__Request *longer = TRANSACTION(PART_WRITE_WITH("/f", .bytes_max = FILE_BYTES_LIMIT));
@@ -159,7 +159,7 @@ TEST_F(an_invalid_transaction_is_malformed)
     assert_ok(apply(longer));
 }
 
-TEST_F(a_transaction_needs_its_level)
+TEST_AT_LEVEL(a_transaction_needs_its_level, FEATURE_ZOOKEEPER)
 {
     start_tree(FEATURE_BASE);
     assert_err(apply(TRANSACTION(PART_CHECK("/"))), ERR_MALFORMED);
@@ -171,7 +171,7 @@ TEST_F(each_part_is_checked_against_the_permissions_of_the_caller)
     assert_err(apply(TRANSACTION(PART_CHECK("/d"), PART_CREATE("/d/x", NODE_FILE))), ERR_ACCESS);
 }
 
-TEST_F(a_link_can_be_a_part_from_its_level_on)
+TEST_AT_LEVEL(a_link_can_be_a_part_from_its_level_on, FEATURE_ZOOKEEPER)
 {
     Wire__Request *request = TRANSACTION(PART_VERSION("/f", 0), PART_LINK("/f", "/d/g"));
 
@@ -198,7 +198,7 @@ static enum err copy_five_times(size_t targets)
     return apply(added_parts());
 }
 
-TEST_F(the_data_that_one_transaction_writes_is_limited)
+TEST_AT_LEVEL(the_data_that_one_transaction_writes_is_limited, FEATURE_ZOOKEEPER)
 {
     raise_level(FEATURE_POSIX);
     assert_ok(write_with("/f", .truncate = true, .truncate_bytes = FILE_BYTES_LIMIT,
@@ -277,7 +277,8 @@ TEST_F(a_large_transaction_takes_several_iterations_and_is_seen_when_it_is_done)
     expect_all_or_nothing(/* is_uploaded */ false);
 }
 
-TEST_F(a_transaction_larger_than_an_entry_has_its_first_parts_in_an_upload)
+TEST_AT_LEVEL(a_transaction_larger_than_an_entry_has_its_first_parts_in_an_upload,
+              FEATURE_ZOOKEEPER)
 {
     raise_level(FEATURE_LARGE);
     expect_all_or_nothing(/* is_uploaded */ true);
@@ -287,7 +288,7 @@ TEST_F(a_transaction_larger_than_an_entry_has_its_first_parts_in_an_upload)
 #define apply_uploaded(...) \
     apply(REQUEST_OP(MULTI, multi, WIRE(MultiOp, multi_op, .upload = STAGE, __VA_ARGS__)))
 
-TEST_F(an_upload_that_holds_no_parts_of_a_transaction_is_malformed)
+TEST_AT_LEVEL(an_upload_that_holds_no_parts_of_a_transaction_is_malformed, FEATURE_ZOOKEEPER)
 {
     const ProtobufCBinaryData uploads[] = {
         BYTES("x"), BYTES("\x10\x07\x18\x01") /* names an upload */, BYTES("\x0a\x00")};
@@ -304,7 +305,7 @@ TEST_F(an_upload_that_holds_no_parts_of_a_transaction_is_malformed)
     }
 }
 
-TEST_F(a_refused_transaction_drops_its_upload)
+TEST_AT_LEVEL(a_refused_transaction_drops_its_upload, FEATURE_ZOOKEEPER)
 {
     Wire__Part *parts[] = {PART_REMOVE("/f"), PART_REMOVE("/f")};
 
@@ -390,7 +391,7 @@ TEST_F(random_transactions_do_all_or_nothing)
     struct buffer after = {0};
     unsigned done = 0;
 
-    start_tree(FEATURE_ZOOKEEPER);
+    start_tree(FEATURE_LEVEL_MAX);
     prepare();
     random_state = (uint64_t)test_seed(1) * 2654435761u + 1;
     for (unsigned run = 1; run <= RANDOM_RUNS; run++) {

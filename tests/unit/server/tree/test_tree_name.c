@@ -5,7 +5,7 @@
 #include "common/node/short_name.h"
 #include "tests/lib/tree_steps.h"
 
-TREE_FIXTURE(FEATURE_POSIX, NULL);
+TREE_FIXTURE(NULL);
 
 /* Returns "/xxx...x" followed by `last`, with a name of this length. */
 static const char *long_path(size_t name_len, char last)
@@ -26,7 +26,7 @@ static const char *short_path(const char *path)
     return formatted("/%s", name);
 }
 
-TEST_F(a_name_may_fill_a_path_from_its_level_on)
+TEST_AT_LEVEL(a_name_may_fill_a_path_from_its_level_on, FEATURE_POSIX)
 {
     const char *longest = long_path(NAME_BYTES_MAX, 'a');
 

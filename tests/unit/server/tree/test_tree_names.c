@@ -4,7 +4,7 @@
  */
 #include "tests/lib/tree_steps.h"
 
-TREE_FIXTURE(FEATURE_BASE, NULL);
+TREE_FIXTURE(NULL);
 
 TEST_F(an_empty_tree_has_a_root_directory)
 {
@@ -71,7 +71,7 @@ TEST_F(a_create_needs_a_parent_that_may_have_children)
     expect_attr("/plain", .children == 1);
 }
 
-TEST_F(bad_names_are_refused)
+TEST_AT_LEVEL(bad_names_are_refused, FEATURE_BASE)
 {
     const char *longest = formatted("/%s", repeated('n', NAME_BYTES_OLD));
     char path[PATH_BYTES_MAX + 2] = "";

@@ -6,7 +6,7 @@
 
 #define NOWHERE WIRE(Address, address, )
 
-TREE_FIXTURE(FEATURE_POSIX, NULL);
+TREE_FIXTURE(NULL);
 
 /* Creates a file with the data "text", as link(2) does for a file that was opened without a name. */
 static enum err create_whole(const char *path, const char *xattr_name)
@@ -83,7 +83,7 @@ TEST_F(the_first_content_finishes_a_file)
     expect_attr("/f", .unfinished == false, .permissions_set == 0);
 }
 
-TEST_F(finishing_changes_no_version_and_no_time)
+TEST_AT_LEVEL(finishing_changes_no_version_and_no_time, FEATURE_POSIX)
 {
     assert_ok(create_unfinished(NODE_FILE));
     int64_t ctime_ns = attr_of("/f").ctime_ns;
@@ -92,7 +92,7 @@ TEST_F(finishing_changes_no_version_and_no_time)
     expect_attr("/f", .unfinished == false, .version == 0, .aversion == 0, .ctime_ns == ctime_ns);
 }
 
-TEST_F(a_file_stays_open_until_its_close_or_a_whole_write)
+TEST_AT_LEVEL(a_file_stays_open_until_its_close_or_a_whole_write, FEATURE_POSIX)
 {
     make_and_chmod();
     raise_level(FEATURE_OPEN_FILES);
@@ -107,7 +107,7 @@ TEST_F(a_file_stays_open_until_its_close_or_a_whole_write)
     expect_attr("/f", .stays_open == false);
 }
 
-TEST_F(a_directory_cannot_be_unfinished)
+TEST_AT_LEVEL(a_directory_cannot_be_unfinished, FEATURE_POSIX)
 {
     assert_err(create_unfinished(NODE_DIR), ERR_MALFORMED);
 }
@@ -128,7 +128,7 @@ TEST_F(a_chmod_to_the_same_mode_overrides_the_delayed_mode_of_the_creator)
 
 /* An older mount does not send `none_set`. If the mode still has the value that this mount saw, the mount may have set
  * it itself, so the delayed mode applies. */
-TEST_F(the_delayed_mode_of_an_older_mount_yields_only_to_another_value)
+TEST_AT_LEVEL(the_delayed_mode_of_an_older_mount_yields_only_to_another_value, FEATURE_POSIX)
 {
     make_and_chmod();
     assert_ok(set_delayed_permissions(/* none_set */ false));

@@ -7,7 +7,7 @@
 #define SECOND_US UINT64_C(1000000)
 #define NOW_US    (UINT64_C(1800000000) * SECOND_US)
 
-TREE_FIXTURE(FEATURE_ZOOKEEPER, NULL);
+TREE_FIXTURE(NULL);
 
 static void found_at(uint64_t index)
 {

@@ -13,7 +13,7 @@ static void prepare(void)
         history_with("/config", .action = WIRE__HISTORY_ACTION__HISTORY_KEEP, .keep_ms = 1000000));
 }
 
-TREE_FIXTURE(FEATURE_LEVEL_MAX, prepare);
+TREE_FIXTURE(prepare);
 
 TEST_F(only_a_deploy_that_asks_gets_the_own_names_of_a_host)
 {

@@ -12,7 +12,7 @@
 #define ENTRIES   (2u * STEPS + 8u)
 #define PATH_TEXT 64u
 
-TREE_FIXTURE(FEATURE_HISTORY, NULL);
+TREE_FIXTURE(NULL);
 
 /* A node as a reader sees it; the struct has no padding. */
 struct seen {

@@ -21,7 +21,7 @@ static void prepare(void)
     make_dir("/d");
 }
 
-TREE_FIXTURE(FEATURE_POSIX, prepare);
+TREE_FIXTURE(prepare);
 
 /* ---- ACLs as text: `u::rwx u:1001:r-- g::--- g:50:r-- m::r-- o::---` ---- */
 
@@ -217,7 +217,7 @@ static void expect_permissions(uint32_t uid, uint32_t group, const char *text)
     become_trusted();
 }
 
-TEST_F(untrusted_users_get_the_permissions_of_the_acl)
+TEST_AT_LEVEL(untrusted_users_get_the_permissions_of_the_acl, FEATURE_POSIX)
 {
     assert_ok(set_acl("/f", ACCESS_ACL,
                       "u::rw- u:1001:rw- u:1002:--- g::--- g:50:r-- g:51:-w- m::rw- o::rw-"));
@@ -271,7 +271,7 @@ TEST_F(a_umask_with_set_id_bits_is_malformed)
 
 #define ONLY_ALICE "u::rwx u:1001:r-x g::--- m::r-x o::---"
 
-TEST_F(an_acl_for_zookeeper_clients_opens_nothing_that_users_have_closed)
+TEST_AT_LEVEL(an_acl_for_zookeeper_clients_opens_nothing_that_users_have_closed, FEATURE_POSIX)
 {
     change_mode("/d", 0777);
     assert_ok(set_acl("/d", DEFAULT_ACL, ONLY_ALICE));
@@ -337,7 +337,7 @@ TEST_F(a_change_of_content_or_owner_clears_the_capabilities_of_a_program)
     expect("/f", 0711, "");
 }
 
-TEST_F(attributes_of_root_and_a_umask_need_their_level)
+TEST_AT_LEVEL(attributes_of_root_and_a_umask_need_their_level, FEATURE_POSIX)
 {
     start_tree(FEATURE_POSIX - 1);
     make_file("/f", "");

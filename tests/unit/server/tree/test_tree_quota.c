@@ -15,7 +15,7 @@
                   .bytes == (byte_count))
 #define expect_no_quota(path) assert_int_equal(quota_above(path).ino, UINT64_MAX)
 
-TREE_FIXTURE(FEATURE_ZOOKEEPER, NULL);
+TREE_FIXTURE(NULL);
 
 static void make_quota_dir(const char *path, uint64_t nodes_max, uint64_t bytes_max)
 {
@@ -245,7 +245,7 @@ static enum err set_quota_again(const char *path)
 }
 
 /* Older replicas save ERR_LIMIT, and all replicas must have the same rows. */
-TEST_F(a_saved_answer_names_the_limit_from_its_level_on)
+TEST_AT_LEVEL(a_saved_answer_names_the_limit_from_its_level_on, FEATURE_ZOOKEEPER)
 {
     raise_level(FEATURE_NAMED_LIMITS - 1);
     for (size_t i = 0; i < QUOTAS_MAX; i++) {
@@ -272,7 +272,7 @@ TEST_F(a_quota_over_more_nodes_than_one_entry_can_count_is_refused)
     assert_ok(set_quota("/d", 1, 0));
 }
 
-TEST_F(a_quota_needs_its_level)
+TEST_AT_LEVEL(a_quota_needs_its_level, FEATURE_ZOOKEEPER)
 {
     start_tree(FEATURE_BASE);
     assert_err(set_quota("/", 9, 0), ERR_MALFORMED);

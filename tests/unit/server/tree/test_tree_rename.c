@@ -14,7 +14,7 @@ static void prepare(void)
     make_file("/x", "x");
 }
 
-TREE_FIXTURE(FEATURE_BASE, prepare);
+TREE_FIXTURE(prepare);
 
 TEST_F(a_rename_moves_a_node_with_its_ino_and_data)
 {
@@ -52,7 +52,7 @@ TEST_F(a_rename_within_a_directory_reports_one_parent)
     expect_attr("/d", .children == 1);
 }
 
-TEST_F(a_directory_moves_with_everything_below_it)
+TEST_AT_LEVEL(a_directory_moves_with_everything_below_it, FEATURE_BASE)
 {
     assert_ok(rename_node("/d", "/e/sub"));
     expect_data("/e/sub/f", "f");
@@ -162,7 +162,7 @@ static uint64_t moved_at(const char *path)
     return zxid;
 }
 
-TEST_F(a_node_knows_the_newest_rename_of_its_path)
+TEST_AT_LEVEL(a_node_knows_the_newest_rename_of_its_path, FEATURE_BASE)
 {
     assert_ok(rename_node("/x", "/y"));
     assert_int_equal(moved_at("/y"), 0); /* The rows of the first level have no such field. */
@@ -186,7 +186,7 @@ TEST_F(a_node_knows_the_newest_rename_of_its_path)
 #define WHITEOUT(path, other) \
     REQUEST_RENAME(AT(path), .to = AT(other), .whiteout = true, .uid = 7, .gid = 8)
 
-TEST_F(a_whiteout_takes_the_old_name_in_the_same_entry)
+TEST_AT_LEVEL(a_whiteout_takes_the_old_name_in_the_same_entry, FEATURE_BASE)
 {
     assert_err(apply(WHITEOUT("/d/f", "/e/g")), ERR_MALFORMED);
     raise_level(FEATURE_POSIX);
@@ -213,7 +213,6 @@ TEST_F(a_whiteout_takes_the_old_name_in_the_same_entry)
  * rename and the creation of the whiteout. */
 TEST_F(a_whiteout_is_made_when_the_list_of_changes_has_just_grown)
 {
-    raise_level(FEATURE_POSIX);
     make_plain("/zookeeper", "");
     make_plain("/zookeeper/quota", "");
     make_plain("/zookeeper/quota/d", "");
@@ -232,7 +231,6 @@ TEST_F(a_whiteout_is_made_when_the_list_of_changes_has_just_grown)
 
 TEST_F(a_rename_is_refused_if_its_whiteout_exceeds_a_quota)
 {
-    raise_level(FEATURE_POSIX);
     assert_ok(quota_with("/d", .set_nodes = true, .nodes_max = 1));
     assert_err(apply(WHITEOUT("/d/f", "/d/g")), ERR_QUOTA);
     expect_result(.change_count == 0, .has_attr == false, .has_parent_attr == false);

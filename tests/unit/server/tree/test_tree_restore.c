@@ -14,7 +14,7 @@ static void prepare(void)
     assert_ok(set_history("/h", KEEP));
 }
 
-TREE_FIXTURE(FEATURE_RESTORES, prepare);
+TREE_FIXTURE(prepare);
 
 #define PAST(path, zxid) AT_PAST(path, strlen(path), zxid)
 #define PART_CHUNK(upload_, number_, ...) \
@@ -65,7 +65,7 @@ TEST_F(a_transaction_replaces_large_data_without_writing_any)
     assert_int_equal(count_tree_rows("D"), 2);
 }
 
-TEST_F(chunks_are_taken_only_complete_and_as_the_whole_data)
+TEST_AT_LEVEL(chunks_are_taken_only_complete_and_as_the_whole_data, FEATURE_RESTORES)
 {
     assert_ok(upload_chunk(1, 0, FILLED('a', DATA_INLINE_BYTES_MAX)));
     assert_err(apply(TRANSACTION(PART_TAKE("/h/f", 1, 1))), ERR_STAGE_LOST);
@@ -86,7 +86,6 @@ TEST_F(chunks_are_taken_only_complete_and_as_the_whole_data)
 
 TEST_F(a_chunk_can_come_in_pieces_up_to_its_size)
 {
-    raise_level(FEATURE_PIECES);
     assert_ok(upload_chunk(1, 1, FILLED('c', 1)));
     assert_ok(upload_chunk(1, 0, FILLED('a', DATA_CHUNK_BYTES - 2)));
     assert_err(apply(TRANSACTION(PART_TAKE("/h/f", 1, 2))), ERR_STAGE_LOST);
@@ -102,7 +101,6 @@ TEST_F(a_chunk_can_come_in_pieces_up_to_its_size)
 
 TEST_F(a_piece_that_was_overtaken_is_refused_and_its_upload_cannot_be_taken)
 {
-    raise_level(FEATURE_PIECES);
     uint64_t first = ++tested->sequence;
     assert_ok(upload_chunk(1, 0, FILLED('b', DATA_CHUNK_BYTES / 2)));
     assert_ok(upload_chunk(1, 1, FILLED('c', 1)));
@@ -244,7 +242,8 @@ TEST_F(only_the_owner_changes_the_kind_of_a_node)
 
 /* ---- quotas ---- */
 
-TEST_F(a_node_with_a_quota_gets_no_link_and_an_older_one_can_lose_its_quota)
+TEST_AT_LEVEL(a_node_with_a_quota_gets_no_link_and_an_older_one_can_lose_its_quota,
+              FEATURE_RESTORES)
 {
     start_tree(FEATURE_HISTORY);
     make_plain("/a", "data");

@@ -30,7 +30,7 @@ static void prepare(void)
     keep_history("/config");
 }
 
-TREE_FIXTURE(FEATURE_LEVEL_MAX, prepare);
+TREE_FIXTURE(prepare);
 
 static uint64_t new_session(void)
 {

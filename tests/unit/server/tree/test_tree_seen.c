@@ -17,7 +17,7 @@ static void prepare(void)
     make_with("/out", NODE_DIR, .mode = 0777);
 }
 
-TREE_FIXTURE(FEATURE_PATH_CHECKS, prepare);
+TREE_FIXTURE(prepare);
 
 static enum err create_as(uint64_t sequence, Wire__Seen **seen, size_t count)
 {
@@ -96,7 +96,7 @@ TEST_F(every_change_of_permissions_fails_the_condition)
     expect_new_permissions(set_lifetime("/dir", LIFE_JOB));
 }
 
-TEST_F(a_condition_reveals_nothing_below_a_closed_directory)
+TEST_AT_LEVEL(a_condition_reveals_nothing_below_a_closed_directory, FEATURE_PATH_CHECKS)
 {
     Wire__Seen *seen = SEEN(.at = IN_DIR("g"), .is_missing = true);
 
@@ -134,7 +134,7 @@ TEST_F(malformed_conditions_are_refused)
     assert_err(create_if(SEEN(.at = WIRE(Address, address, .zxid = 1))), ERR_MALFORMED);
 }
 
-TEST_F(an_older_ensemble_keeps_its_rules)
+TEST_AT_LEVEL(an_older_ensemble_keeps_its_rules, FEATURE_PATH_CHECKS)
 {
     start_tree(FEATURE_CALLERS);
     prepare();

@@ -16,7 +16,7 @@
 /* Each byte of the first session's password is 1. */
 #define attach(password, nonce) fixture_attach(tested, tested->session, password, nonce)
 
-TREE_FIXTURE(FEATURE_BASE, NULL);
+TREE_FIXTURE(NULL);
 
 static struct tree_session current_session(void)
 {
@@ -84,7 +84,7 @@ TEST_F(a_close_ends_a_session)
     assert_err(attach(1, 7), ERR_SESSION_EXPIRED);
 }
 
-TEST_F(a_close_with_an_older_epoch_does_nothing)
+TEST_AT_LEVEL(a_close_with_an_older_epoch_does_nothing, FEATURE_BASE)
 {
     assert_ok(attach(1, 7));
     assert_err(fixture_close(tested, tested->session, 1), ERR_SESSION_MOVED);
@@ -121,7 +121,7 @@ static enum err attach_named(Wire__ClientName *name)
     return apply_as_leader(REQUEST_OP(SESSION_ATTACH, session_attach, op));
 }
 
-TEST_F(a_session_has_the_name_of_its_client)
+TEST_AT_LEVEL(a_session_has_the_name_of_its_client, FEATURE_BASE)
 {
     raise_level(FEATURE_CLIENTS - 1);
     assert_err(open_named(CLIENT("web1", "quorumfs")), ERR_MALFORMED);
@@ -291,7 +291,7 @@ TEST_F(a_cancel_leaves_a_directory_with_children)
     expect_attr("/lock", .children == 1);
 }
 
-TEST_F(a_cancel_leaves_a_file_that_has_been_written_from_its_level_on)
+TEST_AT_LEVEL(a_cancel_leaves_a_file_that_has_been_written_from_its_level_on, FEATURE_BASE)
 {
     for (uint32_t level = FEATURE_CANCELS - 1; level <= FEATURE_CANCELS; level++) {
         raise_level(level);
@@ -305,7 +305,6 @@ TEST_F(a_cancel_leaves_a_file_that_has_been_written_from_its_level_on)
 /* A program may move a file by link(2) and unlink(2). If a cancel then undid the link, the file would be lost. */
 TEST_F(a_cancel_leaves_the_last_name_of_a_file)
 {
-    raise_level(FEATURE_CANCELS);
     make_file("/a", "text");
     assert_ok(link_node("/a", "/b"));
     assert_ok(remove_node("/a"));
@@ -355,7 +354,7 @@ TEST_F(a_session_forgets_its_nodes_that_were_removed_or_replaced)
     expect_node_count(1);
 }
 
-TEST_F(an_ephemeral_directory_is_removed_after_everything_below_it)
+TEST_AT_LEVEL(an_ephemeral_directory_is_removed_after_everything_below_it, FEATURE_BASE)
 {
     uint64_t first = tested->session;
 
@@ -388,7 +387,7 @@ TEST_F(nested_ephemeral_nodes_of_one_session_are_removed_once)
     expect_node_count(1);
 }
 
-TEST_F(a_session_with_many_nodes_closes_in_one_entry_at_the_first_level)
+TEST_AT_LEVEL(a_session_with_many_nodes_closes_in_one_entry_at_the_first_level, FEATURE_BASE)
 {
     make_ephemeral("/d", NODE_DIR);
     make_numbered_files("/d/", 2000);

@@ -10,7 +10,7 @@
 #define create_staging(path) \
     create_with(path, NODE_DIR, .mode = 0700, .ephemeral = true, .staging = true)
 
-TREE_FIXTURE(FEATURE_WRITERS, NULL);
+TREE_FIXTURE(NULL);
 
 /* Makes the staging directory /s, with this number of files in /s/t and /s/t/d together. */
 static void make_staging(size_t count)
@@ -52,7 +52,7 @@ TEST_F(the_nodes_in_a_staging_directory_are_removed_in_batches_with_its_session)
 TEST_F(a_replica_that_restarts_removes_the_same_nodes_in_each_entry)
 {
     for (int restarts = 0; restarts < 2; restarts++) {
-        start_tree(FEATURE_WRITERS);
+        start_tree(FEATURE_LEVEL_MAX);
         for (size_t i = 0; i < MANY; i++) {
             make_ephemeral(formatted("/e%zu", i), NODE_FILE);
             if (i == MANY / 2) {

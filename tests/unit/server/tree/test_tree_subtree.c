@@ -10,7 +10,7 @@
 #define REMOVE_ALL(path)    REQUEST_REMOVE(AT(path), .recursive = true)
 #define make_open_dir(path) make_with(path, NODE_DIR, .mode = 0777)
 
-TREE_FIXTURE(FEATURE_SUBTREES, NULL);
+TREE_FIXTURE(NULL);
 
 /* Repeats the operation as quorumctl does, and checks its last answer. Returns the number of removed nodes. */
 static uint64_t remove_all(const char *path, enum err expected, const char *refused_path)
@@ -182,7 +182,7 @@ TEST_F(a_recursive_removal_takes_no_condition_and_is_no_part_of_a_transaction)
                ERR_MALFORMED);
 }
 
-TEST_F(a_recursive_removal_needs_its_level)
+TEST_AT_LEVEL(a_recursive_removal_needs_its_level, FEATURE_SUBTREES)
 {
     start_tree(FEATURE_SUBTREES - 1);
     make_open_dir("/d");

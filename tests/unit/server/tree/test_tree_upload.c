@@ -17,7 +17,7 @@ static void prepare(void)
     make_file("/f", "0123456789");
 }
 
-TREE_FIXTURE(FEATURE_ZOOKEEPER, prepare);
+TREE_FIXTURE(prepare);
 
 TEST_F(the_parts_are_applied_between_the_truncate_and_the_ranges)
 {
@@ -148,7 +148,7 @@ TEST_F(uploads_belong_to_their_session_and_end_with_it)
     expect_data("/f", "0123456789second");
 }
 
-TEST_F(a_new_node_may_take_its_data_from_an_upload)
+TEST_AT_LEVEL(a_new_node_may_take_its_data_from_an_upload, FEATURE_ZOOKEEPER)
 {
     assert_err(create_with("/new", NODE_PLAIN, .upload = 7, .upload_parts = 2), ERR_MALFORMED);
     raise_level(FEATURE_POSIX);
@@ -165,7 +165,6 @@ TEST_F(a_new_node_may_take_its_data_from_an_upload)
 
 TEST_F(a_zookeeper_client_loses_its_uploads_when_it_attaches)
 {
-    raise_level(FEATURE_POSIX);
     fixture_open_in_order(tested, 9);
     assert_ok(upload_text(1, 0, "x"));
     expect_uploaded_rows(3);

@@ -12,7 +12,7 @@ static void prepare(void)
     make_file("/f", "small data");
 }
 
-TREE_FIXTURE(FEATURE_ZOOKEEPER, prepare);
+TREE_FIXTURE(prepare);
 
 static struct buffer list;
 
@@ -198,7 +198,7 @@ static void make_with_many(const char *path, size_t count)
               .n_xattrs = 2 * count);
 }
 
-TEST_F(a_new_file_gets_the_last_value_of_each_name)
+TEST_AT_LEVEL(a_new_file_gets_the_last_value_of_each_name, FEATURE_ZOOKEEPER)
 {
     raise_level(FEATURE_POSIX);
     make_with_many("/old", 3);
@@ -211,7 +211,6 @@ TEST_F(a_new_file_gets_the_last_value_of_each_name)
 /* Setting them one by one would take a second of CPU time. */
 TEST_F(many_attributes_of_a_new_file_are_written_at_once)
 {
-    raise_level(FEATURE_LARGE);
     clock_t begin = clock();
     make_with_many("/many", MANY);
     assert_true((clock() - begin) * 1000 / CLOCKS_PER_SEC < 200);

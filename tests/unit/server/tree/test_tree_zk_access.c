@@ -9,12 +9,12 @@
 #define READ_ACL  BYTES("\0\0\0\1" ANYONE)
 #define MINUTE_NS (INT64_C(60) * 1000000000)
 
-TREE_FIXTURE(FEATURE_ZOOKEEPER, NULL);
+TREE_FIXTURE(NULL);
 
 /* ---- modes ---- */
 
 /* An upgrade changes the rules for existing nodes, in one entry that all replicas apply. */
-TEST_F(modes_restrict_clients_from_their_level_on)
+TEST_AT_LEVEL(modes_restrict_clients_from_their_level_on, FEATURE_ZOOKEEPER)
 {
     make_with("/d", NODE_DIR, .mode = 0700);
     make_with("/d/f", NODE_FILE, .mode = 0666);
@@ -31,7 +31,7 @@ TEST_F(modes_restrict_clients_from_their_level_on)
     assert_ok(write_text("/d/f", "z"));
 }
 
-TEST_F(an_exemption_from_modes_needs_its_level)
+TEST_AT_LEVEL(an_exemption_from_modes_needs_its_level, FEATURE_ZOOKEEPER)
 {
     become_client();
     tested->identity.free_of_modes = true;
@@ -41,7 +41,7 @@ TEST_F(an_exemption_from_modes_needs_its_level)
 }
 
 /* Below FEATURE_GUARDS an open ACL is stored as no ACL, so that the rows equal those of older replicas. */
-TEST_F(an_open_acl_differs_from_none_where_a_mode_applies)
+TEST_AT_LEVEL(an_open_acl_differs_from_none_where_a_mode_applies, FEATURE_ZOOKEEPER)
 {
     make_with("/f", NODE_FILE, .mode = 0600);
     assert_ok(set_zk_acl("/f", OPEN_ACL));
@@ -64,7 +64,8 @@ TEST_F(an_open_acl_differs_from_none_where_a_mode_applies)
 }
 
 /* `quorumctl create --plain` makes such nodes. An import does not, because it gives each node an ACL. */
-TEST_F(a_plain_node_without_an_acl_is_guarded_by_the_mode_that_it_was_made_with)
+TEST_AT_LEVEL(a_plain_node_without_an_acl_is_guarded_by_the_mode_that_it_was_made_with,
+              FEATURE_ZOOKEEPER)
 {
     raise_level(FEATURE_GUARDS);
     make_with("/own", NODE_PLAIN, .mode = 0600);
@@ -84,7 +85,6 @@ TEST_F(a_plain_node_without_an_acl_is_guarded_by_the_mode_that_it_was_made_with)
  * connection as well as for a mount. */
 TEST_F(users_enter_the_directories_of_clients_that_they_may_read)
 {
-    raise_level(FEATURE_GUARDS);
     become_client();
     make_plain("/p", NULL);
     make_plain("/p/x", NULL);
@@ -101,7 +101,6 @@ TEST_F(the_tree_reports_the_node_whose_mode_refused_a_client)
 {
     uint64_t refused_by = 0;
 
-    raise_level(FEATURE_GUARDS);
     make_dir("/d");
     become_client();
     assert_err(create_node("/d/p", NODE_PLAIN, NULL), ERR_ACCESS);
@@ -117,7 +116,7 @@ TEST_F(the_tree_reports_the_node_whose_mode_refused_a_client)
 
 /* As in ZooKeeper, a client can restrict the root with an ACL. But it cannot use that ACL to gain permissions that the
  * root's mode denies. */
-TEST_F(an_acl_that_a_client_sets_on_the_root_does_not_override_the_mode)
+TEST_AT_LEVEL(an_acl_that_a_client_sets_on_the_root_does_not_override_the_mode, FEATURE_ZOOKEEPER)
 {
     raise_level(FEATURE_ROOT_ACL - 1);
     make_file("/f", NULL);
@@ -163,7 +162,7 @@ static enum err write_as_client(const char *path)
     return err;
 }
 
-TEST_F(a_file_that_replaces_the_node_of_a_client_is_open_to_clients)
+TEST_AT_LEVEL(a_file_that_replaces_the_node_of_a_client_is_open_to_clients, FEATURE_ZOOKEEPER)
 {
     make_nodes(FEATURE_LEVEL_MAX, NO_ACL);
     uint32_t version = attr_of("/p").version;
@@ -177,7 +176,7 @@ TEST_F(a_file_that_replaces_the_node_of_a_client_is_open_to_clients)
     make_plain("/p/child", "");
 }
 
-TEST_F(an_inherited_acl_opens_the_file_to_no_user_of_a_mount)
+TEST_AT_LEVEL(an_inherited_acl_opens_the_file_to_no_user_of_a_mount, FEATURE_ZOOKEEPER)
 {
     make_nodes(FEATURE_LEVEL_MAX, ADMIN_ACL);
     expect_attr("/p", .mode == 0600);
@@ -186,7 +185,7 @@ TEST_F(an_inherited_acl_opens_the_file_to_no_user_of_a_mount)
     assert_err(write_as_client("/p"), ERR_ACCESS);
 }
 
-TEST_F(a_file_inherits_the_acl_of_a_replaced_file_and_keeps_its_own_mode)
+TEST_AT_LEVEL(a_file_inherits_the_acl_of_a_replaced_file_and_keeps_its_own_mode, FEATURE_ZOOKEEPER)
 {
     make_nodes(FEATURE_LEVEL_MAX, NO_ACL);
     make_with("/f", NODE_FILE, .mode = 0644, .data = wire_text("old"), .acl = READ_ACL);
@@ -194,7 +193,7 @@ TEST_F(a_file_inherits_the_acl_of_a_replaced_file_and_keeps_its_own_mode)
     expect_attr("/f", .has_acl, .mode == 0644, .kind == NODE_FILE);
 }
 
-TEST_F(a_replaced_file_without_an_acl_passes_nothing_on)
+TEST_AT_LEVEL(a_replaced_file_without_an_acl_passes_nothing_on, FEATURE_ZOOKEEPER)
 {
     make_nodes(FEATURE_LEVEL_MAX, NO_ACL);
     make_file("/f", "old");
@@ -206,7 +205,7 @@ TEST_F(a_replaced_file_without_an_acl_passes_nothing_on)
 }
 
 /* Editors rename a file to a backup name and then write a new one. */
-TEST_F(a_new_file_inherits_from_the_node_that_has_just_left_its_name)
+TEST_AT_LEVEL(a_new_file_inherits_from_the_node_that_has_just_left_its_name, FEATURE_ZOOKEEPER)
 {
     make_nodes(FEATURE_LEVEL_MAX, READ_ACL);
     assert_ok(rename_node("/p", "/p~"));
@@ -220,7 +219,8 @@ TEST_F(a_new_file_inherits_from_the_node_that_has_just_left_its_name)
     expect_attr("/p", .has_acl);
 }
 
-TEST_F(a_name_that_was_left_long_ago_or_by_a_removed_node_passes_nothing_on)
+TEST_AT_LEVEL(a_name_that_was_left_long_ago_or_by_a_removed_node_passes_nothing_on,
+              FEATURE_ZOOKEEPER)
 {
     make_nodes(FEATURE_LEVEL_MAX, NO_ACL);
     assert_ok(rename_node("/p", "/q"));
@@ -235,7 +235,7 @@ TEST_F(a_name_that_was_left_long_ago_or_by_a_removed_node_passes_nothing_on)
 }
 
 /* Otherwise a program that moves nodes out of a queue would fill the tree with their former names. */
-TEST_F(the_former_names_of_a_node_are_removed_with_it)
+TEST_AT_LEVEL(the_former_names_of_a_node_are_removed_with_it, FEATURE_ZOOKEEPER)
 {
     make_nodes(FEATURE_LEVEL_MAX, NO_ACL);
     assert_ok(rename_node("/p", "/q"));
@@ -248,7 +248,7 @@ TEST_F(the_former_names_of_a_node_are_removed_with_it)
 }
 
 /* Older replicas neither let a file inherit from the node that it replaces, nor record former names. */
-TEST_F(inheriting_needs_its_level)
+TEST_AT_LEVEL(inheriting_needs_its_level, FEATURE_ZOOKEEPER)
 {
     make_nodes(FEATURE_INHERIT - 1, NO_ACL);
     assert_ok(rename_node("/new", "/p"));

@@ -9,7 +9,7 @@
 #define APP_ACL      BYTES("\0\0\0\x1f" APP)
 #define READABLE_ACL BYTES("\0\0\0\x1f" APP "\0\0\0\1" ANYONE)
 
-TREE_FIXTURE(FEATURE_CLOSED_NODES - 1, NULL);
+TREE_FIXTURE(NULL);
 
 static void become_app(void)
 {
@@ -57,7 +57,7 @@ static void expect_acl_for(const struct tree_identity *who, const char *path, co
 #define expect_acl(path, wanted) \
     expect_acl_for(&(struct tree_identity){.trusted = true}, path, wanted)
 
-TEST_F(chmod_closes_the_stored_nodes_of_clients_from_its_level_on)
+TEST_AT_LEVEL(chmod_closes_the_stored_nodes_of_clients_from_its_level_on, FEATURE_CLOSED_NODES - 1)
 {
     client_makes("/file", NO_ACL);
     client_makes("/dir", NO_ACL);
@@ -83,7 +83,6 @@ TEST_F(chmod_closes_the_stored_nodes_of_clients_from_its_level_on)
 
 TEST_F(a_closed_mode_leaves_the_named_lines_of_an_acl)
 {
-    raise_level(FEATURE_CLOSED_NODES);
     client_makes("/d", READABLE_ACL);
     client_makes("/d/sub", NO_ACL);
     client_makes("/d/sub/f", NO_ACL);
@@ -96,7 +95,8 @@ TEST_F(a_closed_mode_leaves_the_named_lines_of_an_acl)
     expect_acl("/d/sub/f", "sasl:app:cdrwa");
 }
 
-TEST_F(the_acl_of_a_directory_closes_only_the_native_nodes_below_it)
+TEST_AT_LEVEL(the_acl_of_a_directory_closes_only_the_native_nodes_below_it,
+              FEATURE_CLOSED_NODES - 1)
 {
     raise_level(FEATURE_CLOSED_NODES);
     client_makes("/d", BYTES("\0\0\0\x1f" APP "\0\0\0\4" ANYONE));
@@ -118,7 +118,6 @@ TEST_F(the_acl_of_a_directory_closes_only_the_native_nodes_below_it)
 
 TEST_F(the_effective_acl_names_only_those_who_pass_every_directory)
 {
-    raise_level(FEATURE_CLOSED_NODES);
     client_makes("/d", APP_ACL);
     client_makes("/d/sub", BYTES("\0\0\0\1" OTHER "\0\0\0\x1f" APP));
     make_with("/d/sub/f", NODE_FILE, .mode = 0644);
@@ -128,7 +127,6 @@ TEST_F(the_effective_acl_names_only_those_who_pass_every_directory)
 
 TEST_F(the_effective_acl_shows_no_id_of_an_ancestor_that_the_caller_may_not_learn)
 {
-    raise_level(FEATURE_CLOSED_NODES);
     client_makes("/d", BYTES("\0\0\0\1" OTHER "\0\0\0\x1f" APP));
     client_makes("/d/sub", NO_ACL);
     make_with("/d/sub/f", NODE_FILE, .mode = 0644);
@@ -139,7 +137,7 @@ TEST_F(the_effective_acl_shows_no_id_of_an_ancestor_that_the_caller_may_not_lear
     expect_acl_for(&(struct tree_identity){.trusted = true, .key = 1}, "/d/sub/f", "world:anyone:");
 }
 
-TEST_F(a_native_node_inherits_a_restrictive_acl_from_its_level_on)
+TEST_AT_LEVEL(a_native_node_inherits_a_restrictive_acl_from_its_level_on, FEATURE_CLOSED_NODES - 1)
 {
     client_makes("/d", READABLE_ACL);
     make_with("/d/old", NODE_FILE, .mode = 0600);
@@ -159,7 +157,6 @@ TEST_F(a_native_node_inherits_a_restrictive_acl_from_its_level_on)
 
 TEST_F(inheriting_gives_strangers_nothing)
 {
-    raise_level(FEATURE_CLOSED_NODES);
     client_makes("/d", BYTES("\0\0\0\x1f" APP "\0\0\0\3" ANYONE));
     make_with("/d/f", NODE_FILE, .mode = 0644);
     expect_acl("/d/f", "sasl:app:cdrwa,world:anyone:r");
@@ -174,7 +171,6 @@ TEST_F(inheriting_gives_strangers_nothing)
 /* `quorumctl create --plain --mode 600` with a zk_default_acl. */
 TEST_F(the_acl_of_a_new_node_does_not_open_its_mode)
 {
-    raise_level(FEATURE_CLOSED_NODES);
     make_with("/p", NODE_PLAIN, .mode = 0600, .acl = READABLE_ACL);
     expect_attr("/p", .mode == 0600);
     assert_err(stranger_reads("/p"), ERR_ACCESS);
@@ -182,7 +178,6 @@ TEST_F(the_acl_of_a_new_node_does_not_open_its_mode)
 
 TEST_F(a_closed_root_admits_the_clients_that_a_mount_has_named)
 {
-    raise_level(FEATURE_CLOSED_NODES);
     client_makes("/p", NO_ACL);
     change_mode("/", 0700);
     assert_err(app_reads("/p"), ERR_ACCESS);

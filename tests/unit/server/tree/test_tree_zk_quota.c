@@ -18,7 +18,7 @@ static void prepare(void)
     make_plain(QUOTAS, "");
 }
 
-TREE_FIXTURE(FEATURE_ZOOKEEPER, prepare);
+TREE_FIXTURE(prepare);
 
 /* Sets a quota as zkCli.sh does. */
 static void set_limits(const char *path, const char *limits)
@@ -133,7 +133,7 @@ TEST_F(a_quota_on_the_quota_nodes_counts_them_but_not_its_own_counting)
     expect_counts("/zookeeper", 0, 0);
 }
 
-TEST_F(counting_needs_its_level)
+TEST_AT_LEVEL(counting_needs_its_level, FEATURE_ZOOKEEPER)
 {
     start_tree(FEATURE_BASE);
     prepare();

@@ -23,7 +23,7 @@ static void connect_client(void)
     become_client_with(CLIENT_IDS);
 }
 
-TREE_FIXTURE(FEATURE_ZOOKEEPER, connect_client);
+TREE_FIXTURE(connect_client);
 
 TEST_F(the_standard_nodes_are_made_with_the_first_client)
 {
@@ -97,7 +97,7 @@ TEST_F(an_acl_restricts_clients_and_shows_in_the_mode)
 
 /* A mount may follow any symlink that it can reach, so the ACL does not restrict mounts. ZooKeeper clients see a
  * symlink as an ordinary node with data, so the ACL does restrict them. */
-TEST_F(the_acl_of_a_symlink_restricts_clients_only)
+TEST_AT_LEVEL(the_acl_of_a_symlink_restricts_clients_only, FEATURE_ZOOKEEPER)
 {
     become_trusted();
     make_node("/link", NODE_SYMLINK, "to");
@@ -169,7 +169,7 @@ TEST_F(networks_are_matched_bit_by_bit)
     }
 }
 
-TEST_F(a_client_may_have_more_ephemeral_nodes_than_one_entry_removes)
+TEST_AT_LEVEL(a_client_may_have_more_ephemeral_nodes_than_one_entry_removes, FEATURE_ZOOKEEPER)
 {
     uint64_t client = tested->session;
     uint64_t others = tree_node_count(TREE);
@@ -201,7 +201,7 @@ TEST_F(a_client_may_have_more_ephemeral_nodes_than_one_entry_removes)
 
 /* ZooKeeper clients can reach the limit easily: a client that reconnects in a loop leaves each old session open until
  * it times out. */
-TEST_F(mounts_can_open_sessions_when_clients_have_reached_their_limit)
+TEST_AT_LEVEL(mounts_can_open_sessions_when_clients_have_reached_their_limit, FEATURE_ZOOKEEPER)
 {
     const uint32_t limit = 49152; /* Released replicas have it, so it must not change. */
 
@@ -225,7 +225,7 @@ TEST_F(mounts_can_open_sessions_when_clients_have_reached_their_limit)
 }
 
 /* Such nodes would end with the mount's session instead of their own, and would not show as ephemerals. */
-TEST_F(a_client_makes_nothing_in_the_ephemeral_directory_of_a_mount)
+TEST_AT_LEVEL(a_client_makes_nothing_in_the_ephemeral_directory_of_a_mount, FEATURE_ZOOKEEPER)
 {
     start_tree(FEATURE_ZOOKEEPER);
     make_with("/e", NODE_DIR, .mode = 0777, .ephemeral = true);
@@ -282,7 +282,6 @@ TEST_F(the_counts_of_a_quota_replace_null_data)
 {
     const char *stats = "/zookeeper/quota/a/zookeeper_stats";
 
-    raise_level(FEATURE_POSIX);
     make_plain("/a", "");
     make_plain("/zookeeper/quota/a", "");
     make_plain(stats, "");
@@ -290,7 +289,7 @@ TEST_F(the_counts_of_a_quota_replace_null_data)
     make_plain("/a/b", "12");
 }
 
-TEST_F(ordered_sessions_and_the_ids_of_clients_need_their_level)
+TEST_AT_LEVEL(ordered_sessions_and_the_ids_of_clients_need_their_level, FEATURE_ZOOKEEPER)
 {
     start_tree(FEATURE_BASE);
     assert_err(open_numbered_session(1, /* in_order */ true), ERR_MALFORMED);

@@ -11,7 +11,7 @@
 #define shown(zxid)       tree_zookeeper_zxid(TREE, zxid)
 #define shown_now()       shown(last_zxid())
 
-TREE_FIXTURE(FEATURE_ZOOKEEPER, NULL);
+TREE_FIXTURE(NULL);
 
 /* ---- shown zxids ---- */
 
@@ -41,7 +41,6 @@ static enum err stamp(const char *path)
 
 TEST_F(an_imported_node_keeps_its_versions_and_times)
 {
-    raise_level(FEATURE_STAMPS);
     make_plain("/a", "x");
     uint64_t mzxid = attr_of("/a").mzxid;
 
@@ -120,7 +119,7 @@ TEST_F(the_number_of_raises_is_limited)
     assert_true(shown_now() > 2 * (ZXID_BASES_MAX - 1) * EPOCH);
 }
 
-TEST_F(raising_zxids_needs_its_level)
+TEST_AT_LEVEL(raising_zxids_needs_its_level, FEATURE_ZOOKEEPER)
 {
     start_tree(FEATURE_BASE);
     assert_err(raise_zxid(EPOCH), ERR_MALFORMED);
@@ -168,7 +167,7 @@ TEST_F(a_tree_with_a_node_stays_open)
     assert_int_equal(shown_now(), 2 * EPOCH);
 }
 
-TEST_F(closing_needs_its_level_a_path_and_trust)
+TEST_AT_LEVEL(closing_needs_its_level_a_path_and_trust, FEATURE_ZOOKEEPER)
 {
     start_tree(FEATURE_IMPORTS - 1);
     assert_err(close_for("/"), ERR_MALFORMED);
@@ -305,7 +304,7 @@ TEST_F(setting_the_same_members_again_changes_nothing)
     expect_config(ONE, last_zxid() - 1);
 }
 
-TEST_F(a_renewal_gives_the_same_members_a_new_version)
+TEST_AT_LEVEL(a_renewal_gives_the_same_members_a_new_version, FEATURE_ZOOKEEPER)
 {
     Wire__ConfigOp *renewal = WIRE(ConfigOp, config_op, .members = wire_text(ONE), .renews = true);
 

@@ -2,7 +2,6 @@
  *
  * Tests of which clients may receive an event. tests/clients/acl.bats has the same with real clients.
  */
-#include "common/base/version.h"
 #include "server/zk/zk_event_access.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/messages.h"
@@ -37,7 +36,6 @@ FIXTURE(struct tree_fixture, fixture_setup, fixture_teardown);
 
 TEST_F(the_path_to_a_removed_node_is_checked)
 {
-    assert_ok(fixture_raise(fixture, FEATURE_GUARDS));
     make_dir(fixture, "/open", 0755);
     make_dir(fixture, "/closed", 0700);
     make_dir(fixture, "/open/a", 0755);
@@ -52,7 +50,6 @@ TEST_F(the_path_to_a_removed_node_is_checked)
  * below the moved node, so the walk along the old path must not loop. */
 TEST_F(a_directory_that_moved_below_its_former_child_ends_the_path)
 {
-    assert_ok(fixture_raise(fixture, FEATURE_GUARDS));
     make_dir(fixture, "/a", 0755);
     make_dir(fixture, "/a/x", 0755);
     assert_ok(fixture_rename(fixture, "/a/x", "/x", FIXTURE_RENAME));
