@@ -73,6 +73,18 @@ PYTHON
 }
 
 # bats test_tags=large
+@test "create --lifetime on an existing directory names the command that converts it" {
+    mkdir "$A/old"
+    echo kept >"$A/old/file"
+    run ! ctl 1 create --lifetime lock /old
+    [[ $output =~ run\ \'([^\']*)\ DIRECTORY\'.*\(EXISTS\) ]]
+    ${BASH_REMATCH[1]} "$A/old"
+    fails_with 'already has the lifetime lock (EXISTS)' ctl 1 create --lifetime lock /old
+    has "$A/old/file" kept
+    run ! ctl 1 create --lifetime lock /old/file
+    [[ $output != *setfattr* ]]
+}
+
 @test "a file among the locks outlasts its job unless it was made with O_EXCL" {
     job 'cd "$0"; flock shared true; ln shared linked; set -C; echo >exclusive' "$A/locks"
     [ ! -e "$A/locks/exclusive" ]
