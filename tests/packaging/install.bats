@@ -33,6 +33,28 @@ links_of_this_machine() { ls -l /sbin/mount.quorumfs /sbin/mount.fuse.quorumfs 2
 $T/root/usr/local/bin/other" ]
 }
 
+@test "uninstall names each mount point that may be immutable, and the command that ends that" {
+    needs_root
+    needs_namespaces
+    mkdir "$T/by file" "$T/by fstab" "$T/upper" "$T/work"
+    cat >"$T/script" <<SCRIPT
+mount -t tmpfs tmpfs /usr/local
+mount -t tmpfs tmpfs /var/lib
+mount -t tmpfs tmpfs /run
+mount -t tmpfs tmpfs /usr/sbin
+mount -t overlay -o lowerdir=/etc,upperdir=$T/upper,workdir=$T/work overlay /etc
+packaging/install.sh install
+printf '%s\\r\\n' SERVERS=host1 'MOUNTPOINT="$T/by file"' >/etc/quorumfs/mounts/q
+printf '%s\\n' 'host1 $T/by\\040fstab quorumfs _netdev 0 0' '#host1 $T quorumfs _netdev 0 0' 'host1 $T/gone quorumfs bg 0 0' >/etc/fstab
+packaging/install.sh uninstall
+SCRIPT
+    run unshare --mount sh -e "$T/script"
+    echo "$output"
+    [ "$status" -eq 0 ]
+    [ "$(grep -F "$T" <<<"$output" | sed 's/ can be immutable.*chattr -i.*//')" = "The mount point $T/by file
+The mount point $T/by fstab" ]
+}
+
 @test "with another PREFIX, or not as root, install leaves /sbin and systemd alone and says so" {
     needs_namespaces
     local before
