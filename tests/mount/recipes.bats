@@ -192,6 +192,46 @@ proxies_show()
     prints 600 stat -c %a proxy1/etc/nginx/site.pem
 }
 
+# certbot_renews NUMBER: saves a certificate as certbot does. It removes each link before it makes the new one.
+certbot_renews()
+{
+    local kind live=$A/letsencrypt/live/example.com archive=$A/letsencrypt/archive/example.com
+    new_certificate "number$1"
+    for kind in cert chain fullchain; do
+        cp fullchain.pem "$archive/$kind$1.pem"
+    done
+    install -m 600 privkey.pem "$archive/privkey$1.pem"
+    for kind in cert privkey chain fullchain; do
+        rm -f "$live/$kind.pem"
+        ln -s "../../archive/example.com/$kind$1.pem" "$live/$kind.pem"
+    done
+}
+
+@test "two proxies take each renewal in certbot's directories" {
+    local i root live
+    two_hosts
+    read -ra PROXY_PORTS <<<"$(free_ports 2)"
+    cd "$T"
+    mkdir -p "$A"/letsencrypt/{live,archive}/example.com
+    chmod 700 "$A"/letsencrypt/{live,archive}
+    certbot_renews 1
+    for i in 0 1; do
+        root=$T/proxy$i live=$(mount_of "$i")/letsencrypt/live/example.com
+        mkdir "$root"
+        echo "pid $root/pid; events {} http { access_log off; server { listen 127.0.0.1:${PROXY_PORTS[i]} ssl;
+            ssl_certificate $live/fullchain.pem; ssl_certificate_key $live/privkey.pem; } }" >"$root/nginx.conf"
+        sync -d "$(mount_of "$i")"
+        in_background nginx -e "$root/log" -c "$root/nginx.conf" -g 'daemon off;'
+        wait_for 10 test -s "$root/pid"
+        recipe certbot-watch "$(mount_of "$i")" | sed "s|= nginx |&-e $root/log -c $root/nginx.conf |" >"$root/watch"
+        in_background quorumctl watch --file "$root/watch" --name "proxy$i" >>"$T/proxy$i.log" 2>&1
+    done
+    for i in {2..8}; do
+        certbot_renews "$i"
+        wait_for 20 proxies_show "number$i"
+    done
+}
+
 @test "a standby daemon gets the state that the active one has never closed" {
     local name active
     start_ensemble 1
