@@ -26,6 +26,7 @@ nav:
       - docs/performance.md
   - Files, locks and watches:
       - docs/using/mounts.md
+      - docs/using/from-nfs.md
       - docs/using/sharing-files.md
       - docs/using/script-locks.md
       - docs/using/watching.md
