@@ -22,7 +22,9 @@
 
 #include "common/base/disk.h"
 
+#define SYSTEMCTL      "/bin/systemctl"
 #define ANSWER_MS      3000
+#define ANSWER_BYTES   128u
 #define STATE_BYTES    1024u
 #define JOURNAL_SOCKET "/run/systemd/journal/stdout"
 /* The journal may be slow. As in libsystemd, a large buffer keeps it from holding up the writer. */
@@ -97,9 +99,8 @@ int systemd_open_journal(const char *name)
 
 /* Starts systemctl with its output in `fd`. Returns its pid, or 0. It blocks all signals, because systemd may be sending
  * SIGTERM to each process of our unit. */
-static pid_t ask_for_state(int fd)
+static pid_t start_systemctl(const char *const *arguments, int fd)
 {
-    const char *const arguments[] = {"/bin/systemctl", "is-system-running", NULL};
     posix_spawn_file_actions_t actions;
     posix_spawnattr_t attributes;
     sigset_t all;
@@ -118,22 +119,40 @@ static pid_t ask_for_state(int fd)
     return has_started ? pid : 0;
 }
 
-bool systemd_is_stopping(void)
+/* Stores the beginning of systemctl's output. Returns false if it prints nothing in time. */
+static bool ask(const char *const *arguments, char out[static ANSWER_BYTES])
 {
-    char state[16] = "";
     int ends[2];
 
-    if (access("/run/systemd/system", F_OK) != 0 || pipe2(ends, O_CLOEXEC) != 0) {
+    memset(out, 0, ANSWER_BYTES);
+    if (pipe2(ends, O_CLOEXEC) != 0) {
         return false;
     }
-    pid_t pid = disk_close(ends[1], ask_for_state(ends[1]));
+    pid_t pid = disk_close(ends[1], start_systemctl(arguments, ends[1]));
     struct pollfd answer = {.fd = ends[0], .events = POLLIN};
     bool has_answer = TEMP_FAILURE_RETRY(poll(&answer, 1, ANSWER_MS)) == 1 &&
-                      read(ends[0], state, sizeof state - 1) > 0;
+                      read(ends[0], out, ANSWER_BYTES - 1) > 0;
     (void)close(ends[0]);
     if (pid != 0) {
         (void)kill(pid, SIGKILL);
         (void)waitpid(pid, NULL, 0);
     }
-    return has_answer && strcmp(state, "stopping\n") == 0;
+    return has_answer;
+}
+
+bool systemd_is_stopping(void)
+{
+    const char *const state[] = {SYSTEMCTL, "is-system-running", NULL};
+    const char *const job[] = {SYSTEMCTL, "list-jobs", "--no-legend", "shutdown.target", NULL};
+    char answer[ANSWER_BYTES];
+
+    if (access("/run/systemd/system", F_OK) != 0 || !ask(state, answer)) {
+        return false;
+    }
+    if (strcmp(answer, "stopping\n") == 0) {
+        return true;
+    }
+    /* If the boot has not ended yet, only this job shows a shutdown of systemd 239 to 245. */
+    bool is_booting = strcmp(answer, "starting\n") == 0 || strcmp(answer, "initializing\n") == 0;
+    return is_booting && ask(job, answer) && strstr(answer, " start ") != NULL;
 }

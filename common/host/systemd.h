@@ -21,5 +21,6 @@ uint64_t systemd_watchdog_us(void);
  * The caller closes the descriptor. */
 int systemd_open_journal(const char *name);
 
-/* True if the host is shutting down. Runs systemctl, and blocks for up to 3 s; false if that gives no answer. */
+/* True if the host is shutting down. Runs systemctl, during a boot twice, and blocks for up to 3 s each time; false if
+ * that gives no answer. */
 bool systemd_is_stopping(void);

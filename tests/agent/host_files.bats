@@ -340,12 +340,14 @@ mock_unit()
 {
     install -D /dev/stdin "$T/bin/systemctl" <<'SCRIPT'
 #!/bin/sh
+[ "$1" != is-system-running ] || exec echo starting
+[ "$1" != list-jobs ] || exec cat jobs
 case $2 in
 show) printf '%s\n' LoadState=loaded ActiveState=active "CanReload=${CAN_RELOAD:-yes}" "NRestarts=$(wc -l <crashes)" ;;
 reload | restart) echo "$2 $(cat etc/conf)" >>calls && { grep bad etc/conf >>crashes || true; } ;;
 esac
 SCRIPT
-    touch "$T/crashes"
+    touch "$T/crashes" "$T/jobs"
     PATH=$T/bin:$PATH
 }
 
@@ -378,6 +380,18 @@ SCRIPT
     echo next >new/conf
     send
     prints 'reload next' tail -n 1 calls
+}
+
+@test "a service that ends in a shutdown is not unhealthy, although an old systemd says starting" {
+    mock_unit
+    settle 'service = app' 'health = echo >>probes; [ ! -e down ]'
+    echo '7 shutdown.target start waiting' >"$T/jobs"
+    touch down
+    rm -f probes
+    wait_for 20 awk 'END { exit NR < 10 }' probes
+    run -1 grep unhealthy log
+    : >"$T/jobs"
+    wait_for 20 grep unhealthy log
 }
 
 @test "the rollback of a deploy replaces a local edit with which the service does not start" {

@@ -83,6 +83,11 @@ play()
 }
 
 # bats test_tags=large
+@test "a shutdown that an old systemd calls starting ends the jobs too" {
+    play shutdown_during_boot
+}
+
+# bats test_tags=large
 @test "a user's mount stops that user's jobs" {
     play mount_of_user
 }
