@@ -28,7 +28,7 @@ bool supervisor_is_trial(void);
 /* Returns the exit code by which a trial tells the supervisor that it has passed. */
 int supervisor_trial_code(void);
 
-/* Runs in a trial. Returns the path in the tree that is mounted, or "" if the supervisor is too old to tell. */
+/* Runs in a trial. Returns the path in the tree that is mounted, or "" before the first mount. */
 const char *supervisor_trial_root(void);
 
 /* True if a supervisor has restarted this program. In that case no parent is waiting for the result of the

@@ -8,8 +8,9 @@
 
 #include <string.h>
 
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
-#define TORN            "this write continues a line that was dropped: write the whole line again"
+#include "common/base/utf8.h"
+
+#define TORN "this write continues a line that was dropped: write the whole line again"
 
 /* Only for 0.11.0: its `quorumctl once` sends a record of runs in one write without a newline, and ignores the close. It would
  * take a lost claim for its own, and run the job a second time. */
@@ -90,17 +91,15 @@ static bool is_blank(const char *text, size_t len)
 
 bool ctl_input_next(struct ctl_input *input, const char **out_text, size_t *out_len)
 {
-    const size_t mark_len = sizeof BYTE_ORDER_MARK - 1;
     while (input->at < input->end) {
         const char *text = (const char *)input->text.data + input->at;
         const char *newline = memchr(text, '\n', input->end - input->at);
         size_t len = newline != NULL ? (size_t)(newline - text) : input->end - input->at;
         input->at += newline != NULL ? len + 1 : len;
         /* `cat` of several files puts a mark before later lines too. */
-        if (len >= mark_len && memcmp(text, BYTE_ORDER_MARK, mark_len) == 0) {
-            text += mark_len;
-            len -= mark_len;
-        }
+        size_t mark_len = utf8_bom_bytes(text, len);
+        text += mark_len;
+        len -= mark_len;
         if (!is_blank(text, len)) {
             *out_text = text;
             *out_len = text[len - 1] == '\r' ? len - 1 : len;

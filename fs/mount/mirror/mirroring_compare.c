@@ -108,9 +108,7 @@ static void on_comparison(void *arg, enum err err, const Wire__Answer *answer)
         if (err != ERR_OK && mount_status(mirror->mount).is_attached) {
             mirror_turn_off(mirror, err);
         } else if (err != ERR_OK) {
-            mirror_start_over(
-                mirror,
-                AWAY); /* A replica without a leader might be out of date, or too old to answer. */
+            mirror_start_over(mirror, AWAY); /* A replica without a leader might be out of date. */
         }
     }
     mirror_iteration(mirror);
