@@ -100,6 +100,17 @@ have_modes()
     done
 }
 
+@test "a file that a deploy closes keeps its ZooKeeper ACL, and gains none from its directory" {
+    files plain:644 named:644
+    send
+    q acl --set sasl:other:r /config/app/named
+    q acl --set sasl:app:cdrwa,sasl:other:r /config/app
+    echo secret | tee "$T/new/plain" "$T/new/named"
+    send --private plain --private named
+    prints world:anyone: q acl /config/app/plain
+    prints sasl:other:r q acl /config/app/named
+}
+
 @test "a name that a stopped deploy has closed stays closed in the next one" {
     two_hosts
     files old:644
