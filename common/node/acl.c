@@ -97,6 +97,30 @@ bool acl_is_anyone(const struct acl_line *line)
     return acl_is_scheme(line, "world") && is_text(line->id, line->id_len, "anyone");
 }
 
+static bool has_same_id(const struct acl_line *a, const struct acl_line *b)
+{
+    return a->scheme_len == b->scheme_len && memcmp(a->scheme, b->scheme, a->scheme_len) == 0 &&
+           a->id_len == b->id_len && memcmp(a->id, b->id, a->id_len) == 0;
+}
+
+bool acl_covers(const uint8_t *list, size_t len, const uint8_t *other, size_t other_len)
+{
+    struct acl_line wanted;
+    struct acl_line line;
+
+    for (size_t other_at = 0; acl_next(other, other_len, &other_at, &wanted);) {
+        for (size_t at = 0; acl_next(list, len, &at, &line);) {
+            if (acl_is_anyone(&line) || has_same_id(&line, &wanted)) {
+                wanted.perms &= ~line.perms;
+            }
+        }
+        if (wanted.perms != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* ---- addresses ---- */
 
 /* Parses an IP address. Returns its length in bytes, or 0 if it is invalid. */

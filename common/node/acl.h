@@ -62,6 +62,9 @@ bool acl_is_scheme(const struct acl_line *line, const char *scheme);
 /* True if the line's id is world:anyone. */
 bool acl_is_anyone(const struct acl_line *line);
 
+/* True if `list` grants all that `other` does, to the same id or to world:anyone. Neither list may be empty. */
+bool acl_covers(const uint8_t *list, size_t len, const uint8_t *other, size_t other_len);
+
 /* True if a client is allowed to put this line into an ACL. The allowed lines are world:anyone, digest:USER:HASH,
  * ip:ADDRESS, ip:ADDRESS/BITS, sasl:USER and x509:NAME. NAME is the name in a certificate. */
 bool acl_is_allowed(const struct acl_line *line);

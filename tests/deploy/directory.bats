@@ -100,6 +100,31 @@ have_modes()
     done
 }
 
+@test "--at brings back no revoked ZooKeeper ACL and no default ACL without --modes, but an ACL that closes" {
+    mount_tree a 1
+    files revoked:600 bare:644 widened:600
+    send
+    q acl --set sasl:old:r /config/app/revoked
+    q acl --set sasl:app:r /config/app/widened
+    earlier=$(newest)
+    q acl --set sasl:app:r /config/app/revoked
+    q acl --set sasl:app:r /config/app/bare
+    q acl --set sasl:app:rw,sasl:other:r /config/app/widened
+    setfacl -d -m o::- "$T/a/config/app"
+    fails 0 '*app: it stays closed, with its default ACL*bare: it stays closed, with its ZooKeeper ACL*revoked: it stays*' \
+        q deploy --no-hosts --at "$earlier" /config/app
+    for name in revoked bare widened; do
+        prints sasl:app:r q acl "/config/app/$name"
+    done
+    sync -d "$T/a"
+    getfacl -d "$T/a/config/app" | grep -x other::---
+    q deploy --no-hosts --at "$earlier" --modes /config/app
+    prints sasl:old:r q acl /config/app/revoked
+    prints world:anyone:r q acl /config/app/bare
+    sync -d "$T/a"
+    prints '' getfacl -cdp "$T/a/config/app"
+}
+
 @test "a file that a deploy closes keeps its ZooKeeper ACL, and gains none from its directory" {
     files plain:644 named:644
     send

@@ -23,7 +23,8 @@ struct restore_request {
     bool may_remove;    /* if the path did not exist at at_zxid, remove it instead of failing */
     bool keeps_secrets; /* see SECRETS_STAY */
     bool is_dry_run;
-    bool shows_modes; /* see struct plan */
+    bool shows_modes;  /* see struct plan */
+    bool keeps_closed; /* the same */
     uint64_t
         base_zxid;     /* if not 0, a dry run compares with this state instead of the current one */
     plan_guard *guard; /* may be NULL; called after each read of the current state */
