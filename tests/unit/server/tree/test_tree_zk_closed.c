@@ -95,6 +95,22 @@ TEST_F(a_closed_mode_leaves_the_named_lines_of_an_acl)
     expect_acl("/d/sub/f", "sasl:app:cdrwa");
 }
 
+TEST_F(a_client_that_sets_the_acl_that_it_sees_leaves_a_closed_directory_closed)
+{
+    client_makes("/d", READABLE_ACL);
+    client_makes("/d/f", NO_ACL);
+    change_mode("/d", 0700);
+    expect_acl("/d", "sasl:app:cdrwa");
+    become_app();
+    assert_ok(set_zk_acl("/d", APP_ACL));
+    assert_err(stranger_reads("/d/f"), ERR_ACCESS);
+    expect_attr("/d", .aversion == 2); /* chmod counts too */
+
+    become_app();
+    assert_ok(set_zk_acl("/d", READABLE_ACL));
+    assert_ok(stranger_reads("/d/f"));
+}
+
 TEST_AT_LEVEL(the_acl_of_a_directory_closes_only_the_native_nodes_below_it,
               FEATURE_CLOSED_NODES - 1)
 {
