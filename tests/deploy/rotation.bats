@@ -136,6 +136,14 @@ stop_rotation()
     stores old
 }
 
+@test "the restore of a snapshot also keeps secrets in a plain node, as an import creates it" {
+    q create --plain --mode 600 /config/app/.qsecrets 'password = old'
+    q snapshot save "$T/saved"
+    q set /config/app/.qsecrets 'password = new'
+    fails 0 '*secrets in /config/app/.qsecrets stay*' q restore --replace "$T/saved" /config/app
+    stores new
+}
+
 @test "rollout wait --undo brings no old secrets back" {
     version conf.qtmpl '{{ password }}'
     rotate old --no-hosts

@@ -20,6 +20,7 @@ struct restore_copy {
     struct ctl *ctl;   /* connected, with a session */
     struct tree *tree; /* the snapshot's tree */
     struct restore_copy_counts counts;
+    bool has_secrets; /* a directory of the copy has a .qsecrets */
 };
 
 /* Copies the snapshot's node `from` to `name` in the directory with inode number `to`. After an
