@@ -101,16 +101,56 @@ def by_put(top):
     return f'{top}/f', lambda secret: sh(f'install -m {mode} /dev/stdin local && {CTL} put local {top}/f', secret)
 
 
-def deploy(top, options, text=''):
+def deploy(top, options, text='', check=True):
+    source = '' if '--at' in options else f'source{top}'
     for more in '--dry-run --diff', '':
-        deploy_output.append(sh(f'{CTL} deploy --no-hosts {options} {more} source{top} {top}', text))
+        deploy_output.append(sh(f'{CTL} deploy --no-hosts {options} {more} {source} {top}', text, check))
+
+
+def write_source(top, name, text):
+    sh(f'mkdir -p source{top} && cat >source{top}/{name} && echo {PUBLIC} >source{top}/public', text)
 
 
 def by_private_deploy(top):
     def store(secret):
-        sh(f'mkdir -p source{top} && cat >source{top}/f && echo {PUBLIC} >source{top}/public', secret)
+        write_source(top, 'f', secret)
         deploy(top, '--private f')
     return f'{top}/f', store
+
+
+def by_deploy_that_forgets_private(top):
+    write_source(top, 'f', '-')
+    deploy(top, '--private f')
+
+    def store(secret):
+        write_source(top, 'f', secret)
+        deploy(top, '')
+    return f'{top}/f', store
+
+
+def by_deploy_of_an_open_version(top):
+    write_source(top, 'f', '-')
+    deploy(top, '')
+    open_zxid = sh(f'{CTL} sync').split()[-1]
+    in_mount(f'chmod {file_mode()} .{top}/f')
+
+    def store(secret):
+        deploy(top, f'--at {open_zxid}')
+        in_mount(f'cat >.{top}/f', secret)
+    return f'{top}/f', store
+
+
+def by_deploy_of_a_clone(top):
+    """The first try does not name the ignored file."""
+    write_source(top, '.gitignore', '.env\n')
+    sh(f'git init -q source{top}')
+
+    def store(secret):
+        write_source(top, '.env', secret)
+        deploy(top, '', check=False)
+        assert secret not in sh(f'{CTL} get {top}/.env', check=False), 'a deploy has stored an ignored file'
+        deploy(top, '--private .env')
+    return f'{top}/.env', store
 
 
 def by_deploy_of_secrets(top):
@@ -161,7 +201,8 @@ def by_rename_over_applications_node(top):
 
 
 STORES = [by_umask, by_chmod, in_closed_directory, by_default_posix_acl, with_open_acl, by_create, by_put, by_private_deploy,
-          by_deploy_of_secrets, by_application, by_chmod_of_applications_node, by_chmod_of_applications_directory,
+          by_deploy_that_forgets_private, by_deploy_of_an_open_version, by_deploy_of_a_clone, by_deploy_of_secrets,
+          by_application, by_chmod_of_applications_node, by_chmod_of_applications_directory,
           in_applications_closed_directory, in_applications_readable_directory, by_rename_over_applications_node]
 
 
@@ -239,12 +280,21 @@ def agents_copy(_):
     return install(TOP, 'copy', f'--exclude {secrets}') + install(f'{TOP}/{secrets}', 'rendered')
 
 
+def hosts_own_file(_):
+    """The tree shows both files to everybody, but the host has closed its copy of one to all but a service."""
+    sh(f'{CTL} create -p /plain/public {PUBLIC} && {CTL} create /plain/conf secret-of_host-')
+    sh('mkdir host && install -o 0 -g 1234 -m 640 /dev/null host/conf')
+    found = install('/plain', 'host')
+    assert sh('cat host/conf') == 'secret-of_host-', 'the agent has installed nothing'
+    return found
+
+
 def output_of_deploys(_):
     return ''.join(deploy_output) + sh(f'{STRANGER} {CTL} log {TOP}')
 
 
 READERS = [mount, native_protocol_on_socket, native_protocol_on_port, relay, zookeeper_protocol, status_page, history, export,
-           agents_copy, output_of_deploys]
+           agents_copy, hosts_own_file, output_of_deploys]
 
 
 def store_all(round_name):
@@ -276,5 +326,5 @@ for path, name in zip(paths, files):
 for reader in READERS:
     found = reader(paths)
     assert PUBLIC in found, f'{reader.__name__} does not find the public file: {found}'
-    exposed = [name for name in files if f'secret-{name}-' in found]
+    exposed = [name for name in [*files, 'of_host'] if f'secret-{name}-' in found]
     assert not exposed, f'{reader.__name__} exposes {exposed}'
