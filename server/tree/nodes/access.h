@@ -65,7 +65,7 @@ void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_chang
 /* Sets the node's ZooKeeper ACL, or removes the ACL if `list` is empty. If the node is not native, its mode follows the
  * ACL: the read bits for group and others are set or cleared. Call node_store next. */
 void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len);
-/* True if `list` is only what getACL shows this ZooKeeper client for a client's directory that chmod has closed. Storing it
+/* True if `list` is only what tree_effective_acl shows for a client's directory that chmod has closed. Storing it
  * would make the closed mode look like a result of the ACL, and so open the nodes below (rule 8 in nodes/acl.h). */
 bool acl_repeats_closed(struct tree *tree, const struct node_attr *attr,
                         const struct tree_identity *who, const uint8_t *list, size_t len);

@@ -111,6 +111,16 @@ TEST_F(a_client_that_sets_the_acl_that_it_sees_leaves_a_closed_directory_closed)
     assert_ok(stranger_reads("/d/f"));
 }
 
+TEST_F(root_opens_nothing_either_by_setting_the_acl_that_it_sees)
+{
+    client_makes("/d", NO_ACL);
+    client_makes("/d/f", NO_ACL);
+    change_mode("/d", 0700);
+    expect_acl("/d", "world:anyone:");
+    assert_ok(set_zk_acl("/d", BYTES("\0\0\0\0" ANYONE)));
+    assert_err(stranger_reads("/d/f"), ERR_ACCESS);
+}
+
 TEST_AT_LEVEL(the_acl_of_a_directory_closes_only_the_native_nodes_below_it,
               FEATURE_CLOSED_NODES - 1)
 {
