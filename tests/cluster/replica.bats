@@ -71,10 +71,10 @@ load ../lib/cluster
 
 @test "quorumctl: a change with an unknown outcome fails with TIMEOUT" {
     start_ensemble 1
-    ctl 1 create -p /d/marker
-    # The proxy freezes the replica just before the removal of this node reaches it.
+    ctl 1 create /file
+    # The proxy freezes the replica just before this data reaches it.
     fails 1 '*(TIMEOUT)*' python3 "$BATS_TEST_DIRNAME/../lib/hold_request.py" "$T/proxy" "$T/1/sock" marker \
-        "kill -STOP ${PIDS[1]}" quorumctl --server "unix:$T/proxy" --timeout 3 rm /d/marker
+        "kill -STOP ${PIDS[1]}" quorumctl --server "unix:$T/proxy" --timeout 3 set /file marker
 }
 
 @test "quorumd: exits with status 1 at the first failed disk write" {
