@@ -74,7 +74,7 @@ long_options() { sed -nE 's/^ +(-., )?(--[a-z-]+).*/\2/p' | sort; }
     [ "$(offers "quorumctl session ")" = "$(printf 'kill\nls')" ]
     [ "$(offers "quorumctl --server 127.0.0.1:2181 mem")" = members ]
     [ -z "$(offers "quorumctl members --wait ")" ]
-    [ "$(offers "quorumfs -o sync,read=p")" = pinned ]
+    [ "$(offers "quorumfs -o sync,consistency=l")" = linearizable ]
     [ "$(offers "quorumfs -o sync,noex")" = sync,noexec ]
     [ "$(offers "quorumctl lock /a -- bas" | grep -x -m 1 bash)" = bash ]
 }
