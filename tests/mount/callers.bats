@@ -61,7 +61,7 @@ write_ctl() { "${@:3}" bash -c 'echo "$1" >"$0/.quorumfs/ctl"' "$1" "$2"; }
     start
     mkdir "$A/up/top/web"
     echo text | tee "$A/up/top/web/key" >"$A/up/top/web/public"
-    ctl 1 history --keep 1d /up/top/web
+    ctl 1 history --force --keep 1d /up/top/web
     zxid=$(applied 1)
     chmod 600 "$A/up/top/web/key"
     chmod 700 "$A/up"
