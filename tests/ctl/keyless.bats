@@ -25,6 +25,28 @@ start()
 user() { as "${AS_UID:-1000}" "$T/quorumctl" "$@"; }
 now() { sync "$A" && ctl 1 sync; }
 
+@test "on a replica's host, a user restores by the path in the mount, unless its key sees another root" {
+    start
+    ctl 1 key add b --path /team --output "$T/b.key"
+    mount_with b -o "key=$T/a.key" "unix:$T/1/sock"
+    mount_with c -o "key=$T/b.key" "unix:$T/1/sock"
+    chmod 755 "$T/1"
+    install -d -o 1000 "$A/team/deep"
+    echo one | as 1000 tee "$A/team/deep/notes"
+    echo one >"$A/team/roots"
+    zxid=$(now)
+    rm "$A/team/deep/notes" "$A/team/roots"
+    now
+    fails_with 'use sudo or --key' user restore --at "$zxid" "$T/c/deep/notes"
+    fails_with '(ACCESS)' user restore --at "$zxid" "$T/b/team/roots"
+    user restore --missing --at "$zxid" "$T/b/team/deep"
+    prints one ctl 1 get /team/deep/notes
+    mount_with d -o "key=$T/a.key" "unix:$T/1/sock,/team"
+    ctl 1 set /team/deep/notes two
+    user restore --at "$zxid" "$T/d/deep/notes"
+    prints one ctl 1 get /team/deep/notes
+}
+
 @test "a user finds the holders of locks at any depth and the writer of a file, and gets its earlier version back" {
     start
     ctl 1 create --lifetime lock /locks

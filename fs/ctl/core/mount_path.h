@@ -42,5 +42,8 @@ bool ctl_allow_relay(struct ctl *ctl, const char *alternative);
  * ensemble. Call after ctl_path and before ctl_connect, in a command that needs an administrator. */
 void ctl_prefer_socket(struct ctl *ctl);
 
+/* Like ctl_prefer_socket, for a user who may not read the mount's key. The socket knows the user, so it grants nothing new. */
+void ctl_use_socket_if_keyless(struct ctl *ctl);
+
 /* Returns $TMPDIR, or `fallback` if that is unset or empty. */
 const char *ctl_temporary_dir(const char *fallback);

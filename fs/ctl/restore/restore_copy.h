@@ -23,7 +23,17 @@ struct restore_copy {
     bool has_secrets; /* a directory of the copy has a .qsecrets */
 };
 
-/* Copies the snapshot's node `from` to `name` in the directory with inode number `to`. After an
- * error, the nodes created so far remain. */
-enum err restore_copy_run(struct restore_copy *copy, const struct node_attr *from, uint64_t to,
-                          const char *name);
+/* The snapshot's node `from` is to be copied to `name` in the directory with inode number `to`. */
+struct restore_copy_top {
+    struct node_attr from;
+    uint64_t to;
+    char name[24];
+};
+
+/* Copies the nodes with their subtrees, and with the hard links between them. After an error, the nodes created so far
+ * remain. */
+enum err restore_copy_run(struct restore_copy *copy, const struct restore_copy_top *tops,
+                          size_t count);
+
+/* Prints the result of a restore from a snapshot. */
+void restore_copy_print(const struct ctl *ctl, const struct restore_copy_counts *counts);

@@ -7,8 +7,8 @@
 #include "common/base/omap.h"
 #include "fs/ctl/plan/plan.h"
 
-/* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run), -r (replace) and -f
- * (force). */
+/* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run), -r (replace), -m
+ * (missing) and -f (force). */
 enum ctl_exit restore_past(struct ctl *ctl);
 
 /* The parameters of restore_past_path, through which other quorumctl commands start a restore. */

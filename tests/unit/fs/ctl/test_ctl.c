@@ -133,7 +133,8 @@ TEST(wrong_usage_exits_with_2_and_a_hint)
     expect_refused("log", "log -n 0 /a", "diff /a", "diff --at soon /a",
                    "diff --at 5m --to soon /a");
     expect_refused("restore /a", "restore --at 5m file /a /b", "restore --at 25:00 /a",
-                   "restore --dry-run file /a");
+                   "restore --dry-run file /a", "restore --missing --replace file /a",
+                   "restore --into dir --at 5m /a", "restore --into dir file /a /b");
 }
 
 TEST(the_error_names_the_wrong_option)

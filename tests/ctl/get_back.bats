@@ -1,0 +1,118 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# quorumctl restore --missing, from a history and from a snapshot, and restore --into.
+
+load ../lib/cluster
+
+q() { ctl 1 "$@"; }
+
+# Prints the names, metadata and contents of a tree.
+tree_of()
+(
+    cd "$1" || exit
+    find . -printf '%P %y %m %U %G %T@ %l\n' -type f -printf '%P %n links\n' | sort
+    find . -type f -exec cksum {} + | sort
+    find . -print0 | sort -z | xargs -0 getfattr -hd -m '^user.color|posix_acl'
+)
+
+# Fills /d, and saves it in $T/snapshot and as the zxid BEFORE.
+start()
+{
+    needs_root
+    SETTINGS='file_bytes_max = 4M' start_ensemble 1
+    q history --create /d
+    mount_tree a 1
+    D=$T/a/d
+    mkdir -p "$D/gone/sub/empty" "$D/kept" "$D/blocked"
+    echo old | tee "$D"/{edited,kept/one,kept/moved,gone/file,blocked/file} >/dev/null
+    head -c 2500000 /dev/urandom >"$D/gone/large"
+    ln "$D/kept/one" "$D/gone/sub/same"
+    ln -s nowhere "$D/gone/link"
+    mkfifo "$D/gone/fifo"
+    chown 7:8 "$D/gone/file"
+    setfacl -m u:9:r "$D/gone/file"
+    setfattr -n user.color -v blue "$D/gone/file"
+    chmod 4750 "$D/gone/large"
+    chmod 555 "$D/gone/sub"
+    touch -h -d '2001-02-03 04:05:06.789' "$D"/gone/{file,link,sub} "$D/gone"
+    sync "$T/a"
+    tree_of "$D/gone" >"$T/gone"
+    BEFORE=$(applied 1)
+    q snapshot save "$T/snapshot"
+}
+
+# undoes_only_removals SOURCE...
+undoes_only_removals()
+{
+    rm -r "$D/gone" "$D/kept/one" "$D/blocked"
+    mv "$D/kept/moved" "$D/kept/renamed"
+    echo new | tee "$D"/{edited,kept/added,blocked} >/dev/null
+    chmod 700 "$D/kept"
+    sync "$T/a"
+    prints '*gone/*Nothing was changed.' q restore --missing --dry-run "$@" /d
+    not q stat /d/gone
+    fails 0 '*blocked*in the way*' q restore --missing "$@" /d
+    sync "$T/a"
+    tree_of "$D/gone" | diff "$T/gone" -
+    [ "$D/kept/one" -ef "$D/gone/sub/same" ]
+    [ "$(cat "$D"/{edited,blocked,kept/{added,one,moved,renamed}} | xargs)" = 'new new new old old old' ]
+    [ "$(stat -c %a "$D/kept")" = 700 ]
+    prints $'blocked\nedited\ngone\nkept' q ls /d
+    tree_of "$D" >"$T/whole"
+    q restore --missing "$@" /d
+    q restore --missing "$@" /d/edited
+    sync "$T/a"
+    tree_of "$D" | diff "$T/whole" -
+    q restore --missing "$@" /d/gone /d/kept
+    prints old q get /d/kept/file
+}
+
+@test "--missing brings back removed files from a history, with their dates, and changes no other" {
+    start
+    undoes_only_removals --at "$BEFORE"
+}
+
+@test "--missing brings back removed files from a snapshot, with their dates, and changes no other" {
+    start
+    undoes_only_removals "$T/snapshot"
+}
+
+@test "--missing fills the whole tree from a snapshot, across histories and quotas" {
+    start_ensemble 1
+    q history --create /past
+    q create -p /past/limited/file 1
+    q quota --nodes 10 /past/limited
+    q create /past/file 2
+    q create /file 3
+    q snapshot save "$T/snapshot"
+    for path in /past/limited/file /past/file /file; do
+        q rm "$path"
+    done
+    gives '.nodes == 3' q --json restore --missing "$T/snapshot" /
+    [ "$(q get /past/limited/file)$(q get /past/file)$(q get /file)" = 123 ]
+}
+
+@test "--into writes a path of a snapshot to a local directory without a replica, and overwrites nothing" {
+    start
+    q create --plain /zk data
+    q create --plain /zk/child leaf
+    q snapshot save "$T/snapshot"
+    kill_mount a
+    stop_replica 1
+    q restore --into "$T/out" "$T/snapshot" /
+    tree_of "$T/out/d/gone" | diff "$T/gone" -
+    [ "$(cat "$T/out/zk"/{.znode-data,child}) $(stat -c %a "$T/out")" = 'dataleaf 700' ]
+    ln -s "$T/elsewhere" "$T/out/edited"
+    fails 1 '*edited*File exists*' q restore --into "$T/out" "$T/snapshot" /d/edited
+    [ ! -e "$T/elsewhere" ]
+    fails 1 '*not in the snapshot*' q restore --into "$T/none" "$T/snapshot" /typo
+    [ ! -e "$T/none" ]
+
+    install -d -o 1234 "$T/user"
+    install -o 1234 "$T/snapshot" "$QUORUMFS_BIN/quorumctl" "$T/user"
+    chmod 755 "$T"
+    fails 0 '*left out*owners*' setpriv --reuid 1234 --regid 1234 --clear-groups \
+        "$T/user/quorumctl" --server "unix:$T/1/sock" restore --into "$T/user" "$T/user/snapshot" /d/gone
+    [ "$(stat -c '%a %u %s' "$T/user/gone/large")" = '750 1234 2500000' ]
+}
