@@ -86,12 +86,12 @@ groups:
           summary: No scrub of member {{ $labels.member }} has passed for days
           description: Damage on its disk would go unnoticed. Run `quorumctl verify`.
       - alert: QuorumfsSnapshotOverdue
-        # The value 0 means that the ensemble has never had a snapshot.
-        expr: time() - max by (job, namespace, ensemble) (quorumfs_last_snapshot_seconds > 0) > 2 * 86400
+        # The value 0 means that the ensemble has never had a snapshot, so it fires too.
+        expr: time() - max by (job, namespace, ensemble) (quorumfs_last_snapshot_seconds) > 2 * 86400
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: No snapshot was saved for two days
+          summary: No snapshot was saved in the last two days
           description: A restore would lose all changes since the last one. See `systemctl status quorumfs-snapshot.service`.
       - alert: QuorumfsDataDiffers
         # A restart makes a member forget the difference until the next daily scrub.

@@ -19,6 +19,7 @@ struct space_parts {
     uint64_t log;
     uint64_t garbage;
     uint64_t writable; /* space_room, but at most the size of this disk */
+    uint64_t needed;   /* free space for the headroom, a compaction, and some growth of the tree */
 };
 
 /* Takes the newest measurement, and starts a reclaim if one is due. `removed_bytes` is the data of removed files that

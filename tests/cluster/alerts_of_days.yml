@@ -29,7 +29,7 @@ tests:
       - expr: count by (member) (ALERTS{alertname="QuorumfsDataDiffers",alertstate="firing"})
         eval_time: 26h
         exp_samples: []
-  - name: only an ensemble whose snapshots have stopped is reported, after two days
+  - name: an ensemble without a snapshot of the last two days is reported, also if it never had one
     interval: 5m
     input_series:
       - {series: 'quorumfs_last_snapshot_seconds{job="stopped",instance="a"}', values: '1x600'}
@@ -42,4 +42,4 @@ tests:
         exp_samples: []
       - expr: count by (job) (ALERTS{alertname="QuorumfsSnapshotOverdue",alertstate="firing"})
         eval_time: 49h
-        exp_samples: [{labels: '{job="stopped"}', value: 1}]
+        exp_samples: [{labels: '{job="stopped"}', value: 1}, {labels: '{job="never"}', value: 1}]

@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl status --check: a monitoring plugin. It prints one line, and its exit status is the verdict.
+ */
+#pragma once
+
+#include "fs/ctl/core/ctl.h"
+
+/* Connects with these options, which must keep ctl->last_health. Returns a plugin's exit status, from 0 to 3. */
+enum ctl_exit status_check(struct ctl *ctl, const struct client_options *options);
