@@ -15,6 +15,8 @@ load ../lib/fresh_hosts
     for i in 1 2 3; do
         wait_for 20 has_leader "$i"
     done
+    grep 'saves the tree in /var/backups/quorumfs' "$T/said"
+    on_host 3 test -e /run/nightly
     on_host 1 quorumctl create /a from-1
     [ "$(on_host 3 quorumctl get /a)" = from-1 ]
 

@@ -19,6 +19,7 @@ setup()
     mkdir "$T/bin"
     cat >"$T/bin/systemctl" <<'SCRIPT'
 #!/bin/sh
+[ "$*" != "--no-block enable --now quorumfs-snapshot.timer" ] || exec touch /run/nightly
 [ "$*" = "--no-block enable --now quorumd" ] || exit 1
 quorumctl --timeout 1 status >/dev/null 2>&1 || quorumd --config /etc/quorumfs/quorumd.conf 2>>/run/log >/dev/null &
 SCRIPT
