@@ -35,6 +35,8 @@ start()
     setfattr -n user.color -v blue "$D/gone/file"
     chmod 4750 "$D/gone/large"
     chmod 555 "$D/gone/sub"
+    q set /d/gone/sub/empty 'of the directory'
+    sync "$T/a"
     touch -h -d '2001-02-03 04:05:06.789' "$D"/gone/{file,link,sub} "$D/gone"
     sync "$T/a"
     tree_of "$D/gone" >"$T/gone"
@@ -76,6 +78,18 @@ undoes_only_removals()
 @test "--missing brings back removed files from a snapshot, with their dates, and changes no other" {
     start
     undoes_only_removals "$T/snapshot"
+}
+
+@test "--missing names a directory with its own history, which it does not search" {
+    start_ensemble 1
+    q history --create /d
+    q history --create /d/own
+    q create /d/own/file 1
+    before=$(applied 1)
+    q rm /d/own/file
+    prints $'own/  not searched: *\nNothing else is missing*' q restore --missing --at "$before" /d
+    q restore --missing --at "$before" /d/own
+    prints 1 q get /d/own/file
 }
 
 @test "--missing fills the whole tree from a snapshot, across histories and quotas" {
