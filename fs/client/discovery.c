@@ -2,8 +2,8 @@
  *
  * Learns the addresses of the members, so that a client can fail over to replicas that its user has not named.
  *
- * The client asks after each attach, and then from time to time: members change, and a replica knows the address of
- * another member only after the two have met.
+ * The client asks after each attach, and when a pong shows that the members have changed. It also asks from time to
+ * time, because a replica knows the address of another member only after the two have met.
  */
 #include <string.h>
 
@@ -41,6 +41,9 @@ void discovery_init(struct client *client, const char *roster)
     client->discovery.origin = roster_read(roster, stays ? NULL : &client->servers);
     roster_write(client->discovery.origin, &client->servers, client->discovery.roster);
     servers_scatter(&client->servers);
+    if (client->servers.list[client->server].is_former) {
+        client->server = servers_next(&client->servers, client->server);
+    }
 }
 
 bool discovery_admits(const struct client *client, size_t server, const Wire__Welcome *welcome)
@@ -164,7 +167,9 @@ static void learn_addresses(struct client *client, const Wire__Answer *answer)
 
     if (!has_unknown_address(answer)) {
         for (size_t i = 0; i < servers->count; i++) {
-            servers->list[i].is_member = false;
+            struct server *server = &servers->list[i];
+            server->is_former = server->is_former || server->is_member;
+            server->is_member = false;
         }
     }
     for (size_t i = 0; i < answer->n_members; i++) {
@@ -241,4 +246,18 @@ void discovery_attached(struct client *client)
 {
     client->discovery.due_ms = MIN(client->discovery.due_ms, after_pause_ms(client, 0));
     discovery_tick(client, uv_now(client->loop));
+}
+
+void discovery_note_members(struct client *client, uint64_t index)
+{
+    struct discovery *discovery = &client->discovery;
+
+    /* An answer that is on its way may be older than the change, so a later pong counts instead. */
+    if (discovery->is_asking && discovery->members_index != 0) {
+        return;
+    }
+    if (discovery->members_index != 0 && discovery->members_index != index) {
+        discovery->due_ms = MIN(discovery->due_ms, after_pause_ms(client, 0));
+    }
+    discovery->members_index = index;
 }

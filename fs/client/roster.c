@@ -10,15 +10,29 @@
 
 #include "common/host/parse.h"
 
+#define FORMER "-"
+
+static void append(char out[static ROSTER_BYTES], const char *mark, const char *address)
+{
+    size_t len = strlen(out);
+
+    if (len + 1 + strlen(mark) + strlen(address) < ROSTER_BYTES) {
+        (void)snprintf(out + len, ROSTER_BYTES - len, ",%s%s", mark, address);
+    }
+}
+
 void roster_write(struct roster_origin origin, const struct servers *servers,
                   char out[static ROSTER_BYTES])
 {
     (void)snprintf(out, ROSTER_BYTES, "%" PRIu64 ",%" PRIu64, origin.lineage, origin.first_zxid);
     for (size_t i = 0; i < servers->count; i++) {
-        const struct server *server = &servers->list[i];
-        size_t len = strlen(out);
-        if (server->is_member && len + 1 + strlen(server->address) < ROSTER_BYTES) {
-            (void)snprintf(out + len, ROSTER_BYTES - len, ",%s", server->address);
+        if (servers->list[i].is_member) {
+            append(out, "", servers->list[i].address);
+        }
+    }
+    for (size_t i = 0; i < servers->count; i++) {
+        if (servers->list[i].is_former && servers->list[i].kind == SERVER_NAMED) {
+            append(out, FORMER, servers->list[i].address);
         }
     }
 }
@@ -48,7 +62,12 @@ struct roster_origin roster_read(const char *roster, struct servers *servers)
         return (struct roster_origin){0};
     }
     for (const char *at = next_field(second); servers != NULL && *at != '\0'; at = next_field(at)) {
-        (void)servers_learn(servers, at, strcspn(at, ","), /* in_use */ 0);
+        size_t len = strcspn(at, ",");
+        if (at[0] == FORMER[0]) {
+            servers_note_former(servers, at + 1, len - 1);
+        } else {
+            (void)servers_learn(servers, at, len, /* in_use */ 0);
+        }
     }
     return origin;
 }

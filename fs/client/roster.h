@@ -2,9 +2,10 @@
  *
  * A roster passes a client's knowledge of the members on to a later client. It is one word of text:
  *
- *     LINEAGE,FIRST_ZXID,ADDRESS,ADDRESS...
+ *     LINEAGE,FIRST_ZXID,ADDRESS,ADDRESS...,-ADDRESS...
  *
  * The two decimal numbers identify the ensemble (see Welcome in wire.proto), because an address can get a new owner.
+ * An address after a dash is one that the user has named, and whose replica has left the ensemble.
  */
 #pragma once
 
@@ -17,7 +18,7 @@ struct roster_origin {
     uint64_t first_zxid;
 };
 
-/* Writes the roster of those servers that are members. Leaves out addresses that do not fit. */
+/* Writes the roster of those servers that are or were members. Leaves out addresses that do not fit. */
 void roster_write(struct roster_origin origin, const struct servers *servers,
                   char out[static ROSTER_BYTES]);
 

@@ -161,13 +161,30 @@ void servers_begin_round(struct servers *servers)
     }
 }
 
+static bool are_only_former_left(const struct servers *servers)
+{
+    for (size_t i = 0; i < servers->count; i++) {
+        if (!servers->list[i].is_former && !servers->list[i].is_away) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool is_candidate(const struct servers *servers, size_t i, bool is_preferred)
+{
+    if (servers->list[i].is_former) {
+        return !is_preferred && are_only_former_left(servers);
+    }
+    return (servers->list[i].kind != SERVER_LEARNED) == is_preferred;
+}
+
 /* Finds the first untried server of one kind after `from`. `from` itself comes last. */
 static bool find_untried(const struct servers *servers, size_t from, bool is_preferred, size_t *out)
 {
     for (size_t step = 1; step <= servers->count; step++) {
         size_t i = (from + step) % servers->count;
-        if ((servers->list[i].kind != SERVER_LEARNED) == is_preferred &&
-            !servers->list[i].is_tried) {
+        if (is_candidate(servers, i, is_preferred) && !servers->list[i].is_tried) {
             *out = i;
             return true;
         }
@@ -225,6 +242,7 @@ void server_note_welcome(struct server *server, uint64_t replica)
     server->is_pool = server->is_pool || (server->replica != 0 && server->replica != replica);
     server->replica = replica;
     server->is_away = false;
+    server->is_former = false;
 }
 
 /* Returns an unused entry, or NULL. A full list forgets a learned address that is no longer a member's. */
@@ -256,6 +274,7 @@ bool servers_learn(struct servers *servers, const char *address, size_t len, siz
     for (struct server *known = servers->list; known < servers->list + servers->count; known++) {
         if (known->port == server.port && strcasecmp(known->host, server.host) == 0) {
             known->is_member = true;
+            known->is_former = false;
             free(server.address);
             return false;
         }
@@ -268,6 +287,15 @@ bool servers_learn(struct servers *servers, const char *address, size_t len, siz
     *entry = server;
     entry->is_member = true;
     return true;
+}
+
+void servers_note_former(struct servers *servers, const char *address, size_t len)
+{
+    for (struct server *known = servers->list; known < servers->list + servers->count; known++) {
+        if (strlen(known->address) == len && memcmp(known->address, address, len) == 0) {
+            known->is_former = true;
+        }
+    }
 }
 
 bool servers_all_refuse(const struct servers *servers)

@@ -33,6 +33,7 @@ struct server {
     uint64_t replica; /* the replica that answered last, or 0 */
     bool is_pool; /* different replicas have answered: a name with several addresses, or a proxy */
     bool is_member;                   /* a replica has given this address for a current member */
+    bool is_former;                   /* it was a member's, and nothing has answered there since */
     bool is_away;                     /* the server has failed since it last answered */
     bool is_tried;                    /* an attempt has failed in this round */
     bool is_refusing;                 /* the server refused this client at the last attempt */
@@ -58,7 +59,8 @@ void servers_done(struct servers *servers);
 void servers_spread(struct servers *servers);
 
 /* Returns the server to try after `current`. A round has all preferred servers, and then one of the others. A host
- * behind a proxy or firewall cannot reach the addresses that it has learned, and each of them costs a timeout. */
+ * behind a proxy or firewall cannot reach the addresses that it has learned, and each of them costs a timeout. A
+ * former member is one of the others, and only once all remaining servers have failed. */
 size_t servers_next(struct servers *servers, size_t current);
 void servers_begin_round(struct servers *servers);
 
@@ -84,6 +86,9 @@ void server_note(struct server *server, const char *reason);
 /* Marks an address as a member's. Returns true if it was new and valid, and has been added. In a full list it replaces a
  * former member's address, but never the server `in_use`. */
 bool servers_learn(struct servers *servers, const char *address, size_t len, size_t in_use);
+
+/* Marks an address as a former member's, if the list has it. */
+void servers_note_former(struct servers *servers, const char *address, size_t len);
 
 bool servers_all_refuse(const struct servers *servers);
 

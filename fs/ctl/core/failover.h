@@ -6,16 +6,9 @@
 #pragma once
 
 #include "fs/client/client.h"
+#include "fs/client/roster_file.h"
 
 struct ctl;
-
-/* The file in which a watch keeps its roster. Its first line has the named servers, and its second line the roster. */
-struct roster_file {
-    struct buffer path; /* empty: there is no file */
-    struct buffer text; /* the content; a worker thread reads it while `is_writing` */
-    bool is_writing;
-    uv_work_t work;
-};
 
 /* The socket of a replica from the packages. */
 #define FAILOVER_SOCKET_DIR "/run/quorumfs"
@@ -34,8 +27,8 @@ bool failover_use_host_conf(struct ctl *ctl);
 /* Appends the value of a line of a mount's status. Waits at most a second. Returns false if the line has not come. */
 bool failover_ask_mount(const char *mountpoint, const char *name, struct buffer *out);
 
-/* Makes a command that runs as a service say so on stderr if it cannot fail over. Unless `directory` is NULL, the command
- * also keeps its roster there. Call before ctl_connect. */
+/* Makes a command that runs as a service say so on stderr if it cannot fail over. The command also keeps its roster: in the
+ * host's shared file, or else in `directory`, which may be NULL. Call before ctl_connect. */
 void failover_enable_for_service(struct ctl *ctl, const char *directory);
 
 /* Returns the option `members` for a new client. It may point into `storage`. Waits at most a second for a mount. */

@@ -591,6 +591,28 @@ TEST_F(a_server_that_worked_is_tried_before_each_learned_one)
     servers_done(&servers);
 }
 
+TEST(a_former_member_is_tried_only_after_all_other_servers_have_failed)
+{
+    static struct servers servers;
+    char roster[ROSTER_BYTES];
+    char order[5] = "";
+    size_t at = 0;
+
+    assert_int_equal(servers_parse("a,b", &servers, &(struct buffer){0}), ERR_OK);
+    roster_write(roster_read("7,1,c,d,-a,-b,-x", &servers), &servers, roster);
+    assert_string_equal(roster, "7,1,c,d,-a,-b");
+    for (size_t i = 0; i < 4; i++) {
+        at = servers_next(&servers, at);
+        servers.list[at].is_tried = true;
+        servers.list[at].is_away = true;
+        order[i] = servers.list[at].host[0];
+    }
+    assert_string_equal(order, "cdab");
+    server_note_welcome(&servers.list[0], 1);
+    assert_int_equal(servers_next(&servers, at), 0);
+    servers_done(&servers);
+}
+
 TEST_F(the_client_moves_to_a_replica_that_knows_a_leader)
 {
     bench_attach(3);
