@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Gives each test host1 to host3: `load ../lib/fresh_hosts`. Each has its own network, processes, /etc, /run, /srv and /var/lib.
-# A stand-in for systemctl starts the replica.
+# A stand-in for systemctl starts the replica. FRESH_HOSTS gives another number of hosts.
 
 load ../lib/cluster
 load ../lib/netns
@@ -14,7 +14,7 @@ setup()
     export ASAN_OPTIONS=detect_leaks=0 # The leak check cannot stop threads across pid namespaces.
     unset QUORUMFS_HOST_CONF # Each host has its own /etc.
     ensemble_setup
-    netns_setup 3
+    netns_setup "${FRESH_HOSTS:=3}"
     HOST=() # for each host number, the pid of the process that holds the host's namespaces
     mkdir "$T/bin"
     cat >"$T/bin/systemctl" <<'SCRIPT'
@@ -24,9 +24,9 @@ setup()
 quorumctl --timeout 1 status >/dev/null 2>&1 || quorumd --config /etc/quorumfs/quorumd.conf 2>>/run/log >/dev/null &
 SCRIPT
     chmod +x "$T/bin/systemctl"
-    for i in 1 2 3; do
+    for ((i = 1; i <= FRESH_HOSTS; i++)); do
         mkdir "$T/$i"
-        in_background nsenter --net="/run/netns/$NETNS-$i" unshare --mount --pid --fork --kill-child bash -e -c '
+        in_background nsenter --net="/run/netns/$NETNS-$i" unshare --mount --uts --pid --fork --kill-child bash -e -c '
             mount -t proc proc /proc
             mount -t tmpfs tmpfs "$0"
             mkdir "$0/etc" "$0/work"
@@ -36,10 +36,10 @@ SCRIPT
             mkdir -p /run/systemd/system /run/quorumfs
             mount -t tmpfs -o mode=755 tmpfs /srv
             rm -rf /etc/quorumfs /etc/hosts /etc/fstab
-            printf "%s\n" "127.0.0.1 localhost" 10.77.0.{1\ host1,2\ host2,3\ host3} >/etc/hosts
+            { echo "127.0.0.1 localhost"; seq "$1" | sed "s/.*/10.77.0.& host&/"; } >/etc/hosts
             echo "hosts: files" >/etc/nsswitch.conf
             touch /run/ready
-            exec sleep 1000' "$T/$i"
+            exec sleep 1000' "$T/$i" "$FRESH_HOSTS"
         HOST[i]=$!
         wait_for 10 on_host "$i" test -e /run/ready
     done
@@ -47,7 +47,7 @@ SCRIPT
 
 teardown()
 {
-    [ -z "${HOST[1]:-}" ] || kill -9 "${HOST[@]}" # this also kills all processes in the hosts' namespaces
+    [ -z "${HOST[*]:-}" ] || kill -9 "${HOST[@]}" # this also kills all processes in the hosts' namespaces
     cluster_teardown
 }
 
@@ -57,7 +57,7 @@ on_host()
 {
     local pid
     read -r pid <"/proc/${HOST[$1]}/task/${HOST[$1]}/children" || true # the file has no final newline
-    PATH=$T/bin:$PATH ${AS:-} nsenter --target "$pid" --net --mount --pid ${AS:+--no-fork} "${@:2}"
+    PATH=$T/bin:$PATH ${AS:-} nsenter --target "$pid" --net --mount --uts --pid ${AS:+--no-fork} "${@:2}"
 }
 
 # Starts setup on host 1, waits until it prints its code, and sets $CODE.

@@ -3,11 +3,12 @@
  * quorumctl members: shows or changes the members. The list is the view of the replica that answers. A change is
  * retried until it is accepted, then polled until it is complete.
  */
+#include "fs/ctl/admin/members.h"
+
 #include <string.h>
 
 #include "common/base/clock.h"
 #include "common/host/parse.h"
-#include "fs/ctl/core/ctl.h"
 
 #define WAIT_MS_DEFAULT 60000u
 #define WAIT_MS_MAX     86400000u
@@ -15,7 +16,7 @@
 #define TRANSFER_MS     3000u /* the leader abandons a transfer of leadership within this time */
 #define WAIT_IS_OVER    "--wait timed out, but the change continues; "
 #define TRANSFERS_MAX   3u
-#define ID_MAX          65535u
+#define OPTION_REPLACE  1
 
 /* ---- showing ---- */
 
@@ -308,9 +309,43 @@ static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
     if (removes_connected_replica(wanted)) {
         message_print(LOG_LEVEL_INFO, wanted->change->name, "replica %llu no longer serves clients",
                       (unsigned long long)wanted->replica);
-        return CTL_OK;
     }
-    return show(ctl);
+    return CTL_OK;
+}
+
+enum err members_request(struct ctl *ctl, const Wire__MembersChange *change, uint64_t until_ms)
+{
+    return request_change(ctl, &(struct wanted){.message = *change, .until_ms = until_ms});
+}
+
+bool members_apply(struct ctl *ctl, const Wire__MembersChange *change, uint64_t until_ms)
+{
+    struct wanted wanted = {.change = changes, .message = *change, .until_ms = until_ms};
+
+    for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
+        if (changes[i].action == change->action) {
+            wanted.change = &changes[i];
+        }
+    }
+    return apply_change(ctl, &wanted) == CTL_OK;
+}
+
+static enum ctl_exit apply_and_show(struct ctl *ctl, struct wanted *wanted)
+{
+    Wire__Answer *answer = NULL;
+
+    if (wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE) {
+        enum err err = ctl_fetch(ctl, REQUEST_MEMBERS(), &answer);
+        if (err != ERR_OK) {
+            return ctl_fail(ctl, wanted->change->name, err);
+        }
+        const Wire__Member *member = find(answer, wanted->message.id);
+        if (member != NULL) {
+            members_warn_of_keys(ctl, member);
+        }
+    }
+    enum ctl_exit code = apply_change(ctl, wanted);
+    return code == CTL_OK && !removes_connected_replica(wanted) ? show(ctl) : code;
 }
 
 static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, int argc, char **argv)
@@ -326,7 +361,7 @@ static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, in
         return ctl_usage(ctl, "%s: %s arguments", change->name,
                          argc - 1 < change->arguments_min ? "too few" : "too many");
     }
-    if (argc > 1 && parse_u64(argv[1], 1, ID_MAX, &wanted.message.id) != ERR_OK) {
+    if (argc > 1 && parse_u64(argv[1], 1, MEMBERS_ID_MAX, &wanted.message.id) != ERR_OK) {
         return ctl_usage(ctl, "'%s' is not a replica id", argv[1]);
     }
     if (argc > 2) {
@@ -339,11 +374,49 @@ static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, in
         return CTL_USAGE;
     }
     wanted.until_ms = clock_monotonic_ms() + wait_ms;
-    return ctl_connect(ctl, /* session */ false) ? apply_change(ctl, &wanted) : CTL_FAILED;
+    return ctl_connect(ctl, /* session */ false) ? apply_and_show(ctl, &wanted) : CTL_FAILED;
+}
+
+static bool take_host(const struct ctl *ctl, const char *text, struct setup_host *out)
+{
+    out->argument = text;
+    if (text[strspn(text, "0123456789")] == '\0' ||
+        parse_address(text, SETUP_PEER_PORT, out->host, sizeof out->host, &out->port) != ERR_OK ||
+        out->port == 0) {
+        (void)ctl_usage(ctl, "'%s' is not HOST or HOST:PORT", text);
+        return false;
+    }
+    return true;
+}
+
+static enum ctl_exit run_add_host(struct ctl *ctl)
+{
+    struct setup_host host = {0};
+    struct setup_host old = {0};
+    bool replaces = ctl->given[OPTION_REPLACE];
+    uint64_t wait_ms = WAIT_MS_DEFAULT;
+
+    if (!take_host(ctl, ctl->argv[1], &host) ||
+        (replaces && !take_host(ctl, ctl->value[OPTION_REPLACE], &old)) ||
+        !ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, WAIT_MS_MAX, &wait_ms)) {
+        return CTL_USAGE;
+    }
+    if (ctl->is_ensemble_chosen || !failover_has_replica()) {
+        return ctl_usage(ctl, "add HOST sends the key of this host's replica: run it on the host "
+                              "of a replica, without --server and --mount");
+    }
+    message_divert_text();
+    return members_add_host(ctl, &host, replaces ? &old : NULL, wait_ms) ? CTL_OK : CTL_FAILED;
 }
 
 static enum ctl_exit run(struct ctl *ctl)
 {
+    if (ctl->argc == 2 && strcmp(ctl->argv[0], "add") == 0) {
+        return run_add_host(ctl);
+    }
+    if (ctl->given[OPTION_REPLACE]) {
+        return ctl_usage(ctl, "--replace can be used only with add HOST");
+    }
     if (ctl->argc == 0 && ctl->given['w']) {
         return ctl_usage(ctl, "--wait can be used only with a change, such as add or remove");
     }
@@ -369,7 +442,9 @@ const struct command command_members = {
             "has caught up.\n"
             "\n"
             "CHANGE is one of these. The command returns when the change is committed:\n"
-            "  add ID HOST:PORT       add a replica with an empty data directory;\n"
+            "  add HOST[:PORT]        add the host where 'quorumctl setup --add' waits;\n"
+            "                         reads its code from the terminal or standard input\n"
+            "  add ID HOST:PORT       add an empty replica that was configured by hand;\n"
             "                         ID must be higher than every id used so far\n"
             "  remove ID              remove a replica permanently; safe to repeat\n"
             "  promote ID             make a learner a voter once it has caught up\n"
@@ -378,9 +453,11 @@ const struct command command_members = {
             "  transfer [ID]          make ID, or the best suited voter, the leader;\n"
             "                         refused if it is unreachable, behind or out of space\n"
             "\n"
+            "      --replace HOST     add HOST: also remove the member on this host, and,\n"
+            "                         if it is dead, the host's key\n"
             "  -w, --wait TIME        stop waiting after this time (default 1m); the change\n"
             "                         continues\n",
-    .options = {{'w', "wait", true}},
+    .options = {{'w', "wait", true}, {OPTION_REPLACE, "replace", true}},
     .arguments_max = 3,
     .run = run,
 };

@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads the key and the settings that a new member inherits from this host's replica. Many settings, such as audit_path
+ * and plain, apply only to a replica's own clients. A new replica without them would be a gap that nobody notices.
+ */
+#include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <strings.h>
+
+#include "common/base/disk.h"
+#include "common/base/disk_read.h"
+#include "common/host/ini.h"
+#include "common/host/parse.h"
+#include "fs/ctl/admin/members.h"
+
+#define KEY_FILE_BYTES_MAX 1024u /* quorumd accepts no more */
+
+static bool is_any_of(const char *word, const char *const *list)
+{
+    while (*list != NULL && strcmp(*list, word) != 0) {
+        list++;
+    }
+    return *list != NULL;
+}
+
+/* True if the address means the same on each host. */
+static bool is_portable(const char *address)
+{
+    char host[ADDRESS_BYTES_MAX + 1];
+    uint16_t port = 0;
+
+    return parse_address(address, 1, host, sizeof host, &port) == ERR_OK &&
+           (parse_is_loopback(host) ||
+            is_any_of(host, (const char *[]){"0.0.0.0", "::", "*", NULL}));
+}
+
+static bool is_inherited(const struct ini_line *line)
+{
+    static const char *const of_host[] = {
+        "id",       "data",         "socket",   "listen",          "peer_listen", "advertise",
+        "key_file", "old_key_file", "priority", "cache_bytes_max", NULL};
+
+    if (strcmp(line->key, "http") == 0) {
+        return is_portable(line->value);
+    }
+    return !is_any_of(line->key, of_host);
+}
+
+static bool read_key(const char *path, struct buffer *out)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+    if (disk_close(fd, disk_read_all(fd, KEY_FILE_BYTES_MAX, out)) != 0) {
+        return message_fail(NULL, err_from_errno(errno), "%s: %s%s", ctl_quote(path),
+                            strerror(errno), errno == EACCES ? ": run it as root" : "");
+    }
+    return true;
+}
+
+static bool take_line(struct offer *offer, struct ini_line *line, bool *is_small)
+{
+    for (char *letter = line->key; *letter != '\0'; letter++) {
+        *letter = (char)tolower((unsigned char)*letter);
+    }
+    if (strcmp(line->key, "key_file") == 0) {
+        return read_key(line->value, &offer->key);
+    }
+    if (strcmp(line->key, "priority") == 0) {
+        (void)parse_u64(line->value, 0, UINT32_MAX, &offer->priority);
+    } else if (strcmp(line->key, "listen") == 0) {
+        *is_small = strcasecmp(line->value, "none") == 0;
+    }
+    const char *quote = "";
+    if (line->is_quoted) {
+        quote = strchr(line->value, '"') != NULL ? "'" : "\"";
+    }
+    return !is_inherited(line) ||
+           buffer_printf(&offer->settings, "%s = %s%s%s\n", line->key, quote, line->value, quote) ==
+               ERR_OK ||
+           message_fail(NULL, ERR_MEMORY, "out of memory");
+}
+
+bool offer_read(struct offer *out)
+{
+    struct ini text = {.line = 0};
+    struct ini_line line;
+    struct buffer error = {0};
+    bool is_small = false;
+    bool is_read = ini_read(SETUP_CONFIGURATION, /* is_secret */ false, &text, &error) == ERR_OK;
+
+    while (is_read && ini_next(&text, &line, &error) && line.section == NULL) {
+        is_read = take_line(out, &line, &is_small);
+    }
+    if (error.len != 0) {
+        is_read = message_fail(NULL, ERR_CONFIG, SETUP_CONFIGURATION ": %s",
+                               ctl_quote((const char *)error.data));
+    } else if (is_read && out->key.len == 0) {
+        is_read = message_fail(NULL, ERR_CONFIG,
+                               SETUP_CONFIGURATION " names no key: set key_file and peer_listen "
+                                                   "there, and restart the replica");
+    }
+    if (is_small) {
+        out->priority = SETUP_PRIORITY;
+    }
+    buffer_done(&error);
+    ini_done(&text);
+    return is_read;
+}
+
+void offer_done(struct offer *offer)
+{
+    if (offer->key.data != NULL) {
+        explicit_bzero(offer->key.data, offer->key.len);
+    }
+    buffer_done(&offer->key);
+    buffer_done(&offer->settings);
+}
