@@ -126,7 +126,6 @@ static enum err remove_key(const struct ctl *ctl, ProtobufCBinaryData name)
         err = ctl_ask(&local, REQUEST_OP(KEY, key, key), NULL);
     }
     ctl_close(&local);
-    failover_done(&local);
     return err;
 }
 
