@@ -15,6 +15,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/text.h"
 #include "common/host/parse.h"
@@ -133,6 +134,7 @@ static bool remove_old(struct addition *add)
 {
     const Wire__Member *old = add->old;
 
+    CHECK(old != NULL);
     if (old->connected) {
         members_warn_of_keys(add->ctl, old);
     } else if (!members_remove_keys(add->ctl, old)) {
