@@ -332,20 +332,24 @@ bool members_apply(struct ctl *ctl, const Wire__MembersChange *change, uint64_t 
 
 static enum ctl_exit apply_and_show(struct ctl *ctl, struct wanted *wanted)
 {
-    Wire__Answer *answer = NULL;
+    const Wire__Member *leaving = NULL;
 
     if (wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE) {
+        Wire__Answer *answer = NULL;
         enum err err = ctl_fetch(ctl, REQUEST_MEMBERS(), &answer);
         if (err != ERR_OK) {
             return ctl_fail(ctl, wanted->change->name, err);
         }
-        const Wire__Member *member = find(answer, wanted->message.id);
-        if (member != NULL) {
-            members_warn_of_keys(ctl, member);
-        }
+        leaving = find(answer, wanted->message.id);
     }
     enum ctl_exit code = apply_change(ctl, wanted);
-    return code == CTL_OK && !removes_connected_replica(wanted) ? show(ctl) : code;
+    if (code != CTL_OK || removes_connected_replica(wanted)) {
+        return code;
+    }
+    if (leaving != NULL) {
+        members_warn_of_keys(ctl, leaving);
+    }
+    return show(ctl);
 }
 
 static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, int argc, char **argv)

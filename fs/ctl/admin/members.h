@@ -38,7 +38,7 @@ void offer_done(struct offer *offer);
 
 /* ---- members_key.c ---- */
 
-/* Warns of the keys that may belong to the host of this member, which is about to be removed. */
+/* Warns of the keys that may belong to the host of a member that leaves. */
 void members_warn_of_keys(struct ctl *ctl, const Wire__Member *member);
 
 /* Removes the key of a dead member's host, and warns of those keys about which it is in doubt. On failure, prints

@@ -170,8 +170,7 @@ void members_warn_of_keys(struct ctl *ctl, const Wire__Member *member)
 {
     enum err err = settle_keys(ctl, member, /* may_remove */ false);
 
-    /* The removal itself tells a user who is no admin. */
-    if (err != ERR_OK && err != ERR_NOT_ADMIN && err != ERR_ACCESS) {
+    if (err != ERR_OK) {
         message_warn("cannot look for the key of the member's host: %s; see 'quorumctl key ls'",
                      err_text(err));
     }
