@@ -172,9 +172,23 @@ remembers() { on_host 7 sh -c "grep -q host$1: /var/lib/quorumfs-members/*"; }
     has_voters 1 'host1:2888 host2:2888 host3:2888 host4:2888'
     prints '*audit_path = "/a #b"*http = 0.0.0.0:9090*' on_host 4 cat $ETC/quorumd.conf
     not on_host 4 grep advertise $ETC/quorumd.conf
-    prints 600 on_host 4 stat -c %a $ETC/peer.key
+    prints $'600\n644' on_host 4 stat -c %a $ETC/peer.key $ETC/quorumd.conf
     run -0 q 1 setup host1 host2 host3
     [[ $output == *'setup --add'* && $output != *stop* ]]
+}
+
+@test "a new server shows no inherited hash of a password to its users" {
+    start
+    on_host 1 sed -i '1a zk_super_digest = super:D/InIHSb7yEEbrWz8b9l71RjZJU=' $ETC/quorumd.conf
+    on_host 2 sed -i '1a ZK_Default_ACL = digest:app:D/InIHSb7yEEbrWz8b9l71RjZJU=:cdrwa' $ETC/quorumd.conf
+    for member in 1 2; do
+        new=$((member + 3))
+        new_host_begins "$new" quorumctl setup --add "host$new"
+        q "$member" members add "host$new" <<<"$CODE"
+        wait "$WAITING"
+        on_host "$new" grep D/InIHSb7 $ETC/quorumd.conf
+        prints 600 on_host "$new" stat -c %a $ETC/quorumd.conf
+    done
 }
 
 @test "a running server hands over to a new one and keeps its key, and a reinstalled one keeps its name" {
