@@ -191,6 +191,21 @@ remembers() { on_host 7 sh -c "grep -q host$1: /var/lib/quorumfs-members/*"; }
     done
 }
 
+@test "a new server admits everybody only if the member does so on all its addresses" {
+    start
+    on_host 1 sed -i 's/^listen = .*/listen = host1:2181/; 1a plain = everywhere' $ETC/quorumd.conf
+    new_host_begins 4 quorumctl setup --add host4
+    fails 0 "*does not get 'plain = everywhere'*" q 1 members add host4 <<<"$CODE"
+    wait "$WAITING"
+    not q 7 --server host4 --timeout 2 ls /
+
+    on_host 2 sed -i 's/^listen = .*/listen = *:2181/; 1a plain = everywhere' $ETC/quorumd.conf
+    new_host_begins 5 quorumctl setup --add host5
+    q 2 members add host5 <<<"$CODE"
+    wait "$WAITING"
+    q 7 --server host5 ls /
+}
+
 @test "a running server hands over to a new one and keeps its key, and a reinstalled one keeps its name" {
     start
     join_without_systemd 1 host1,host2,host3 /srv/q

@@ -17,6 +17,13 @@
 
 #define KEY_FILE_BYTES_MAX 1024u /* quorumd accepts no more */
 
+/* What this host's replica offers to clients. */
+struct clients {
+    bool is_small;
+    bool listens_on_all; /* on all interfaces, as the new replica will */
+    bool admits_all;     /* plain = everywhere */
+};
+
 static bool is_any_of(const char *word, const char *const *list)
 {
     while (*list != NULL && strcmp(*list, word) != 0) {
@@ -25,15 +32,19 @@ static bool is_any_of(const char *word, const char *const *list)
     return *list != NULL;
 }
 
-/* True if the address means the same on each host. */
-static bool is_portable(const char *address)
+static bool is_of_all_interfaces(const char *address)
 {
     char host[ADDRESS_BYTES_MAX + 1];
     uint16_t port = 0;
 
-    return parse_address(address, 1, host, sizeof host, &port) == ERR_OK &&
-           (parse_is_loopback(host) ||
-            is_any_of(host, (const char *[]){"0.0.0.0", "::", "*", NULL}));
+    return address[0] == '*' || (parse_address(address, 1, host, sizeof host, &port) == ERR_OK &&
+                                 is_any_of(host, (const char *[]){"0.0.0.0", "::", NULL}));
+}
+
+/* True if the address means the same on each host. */
+static bool is_portable(const char *address)
+{
+    return is_of_all_interfaces(address) || parse_is_loopback_address(address);
 }
 
 static bool is_inherited(const struct ini_line *line)
@@ -59,7 +70,7 @@ static bool read_key(const char *path, struct buffer *out)
     return true;
 }
 
-static bool take_line(struct offer *offer, struct ini_line *line, bool *is_small)
+static bool take_line(struct offer *offer, struct ini_line *line, struct clients *clients)
 {
     for (char *letter = line->key; *letter != '\0'; letter++) {
         *letter = (char)tolower((unsigned char)*letter);
@@ -67,10 +78,15 @@ static bool take_line(struct offer *offer, struct ini_line *line, bool *is_small
     if (strcmp(line->key, "key_file") == 0) {
         return read_key(line->value, &offer->key);
     }
+    if (strcmp(line->key, "plain") == 0 && strcasecmp(line->value, "everywhere") == 0) {
+        clients->admits_all = true;
+        return true;
+    }
     if (strcmp(line->key, "priority") == 0) {
         (void)parse_u64(line->value, 0, UINT32_MAX, &offer->priority);
     } else if (strcmp(line->key, "listen") == 0) {
-        *is_small = strcasecmp(line->value, "none") == 0;
+        clients->is_small = strcasecmp(line->value, "none") == 0;
+        clients->listens_on_all = clients->listens_on_all || is_of_all_interfaces(line->value);
     }
     const char *quote = "";
     if (line->is_quoted) {
@@ -82,16 +98,29 @@ static bool take_line(struct offer *offer, struct ini_line *line, bool *is_small
            message_fail(NULL, ERR_MEMORY, "out of memory");
 }
 
+/* A replica that admits everybody may rely on listening only in a private network. The new one listens in all. */
+static bool offer_open_access(struct offer *offer, const struct clients *clients)
+{
+    if (!clients->listens_on_all) {
+        message_warn("the new host does not get 'plain = everywhere', because it listens on all "
+                     "addresses and this host does not; set 'listen' and 'plain' in its "
+                     "quorumd.conf, and restart it");
+        return true;
+    }
+    return buffer_printf(&offer->settings, "plain = everywhere\n") == ERR_OK ||
+           message_fail(NULL, ERR_MEMORY, "out of memory");
+}
+
 bool offer_read(struct offer *out)
 {
     struct ini text = {.line = 0};
     struct ini_line line;
     struct buffer error = {0};
-    bool is_small = false;
+    struct clients clients = {.is_small = false};
     bool is_read = ini_read(SETUP_CONFIGURATION, /* is_secret */ false, &text, &error) == ERR_OK;
 
     while (is_read && ini_next(&text, &line, &error) && line.section == NULL) {
-        is_read = take_line(out, &line, &is_small);
+        is_read = take_line(out, &line, &clients);
     }
     if (error.len != 0) {
         is_read = message_fail(NULL, ERR_CONFIG, SETUP_CONFIGURATION ": %s",
@@ -101,7 +130,10 @@ bool offer_read(struct offer *out)
                                SETUP_CONFIGURATION " names no key: set key_file and peer_listen "
                                                    "there, and restart the replica");
     }
-    if (is_small) {
+    if (is_read && clients.admits_all) {
+        is_read = offer_open_access(out, &clients);
+    }
+    if (clients.is_small) {
         out->priority = SETUP_PRIORITY;
     }
     buffer_done(&error);
