@@ -118,12 +118,18 @@ undoes_only_removals()
     tree_of "$T/out/d/gone" | diff "$T/gone" -
     [ "$(cat "$T/out/zk"/{.znode-data,child}) $(stat -c %a "$T/out")" = 'dataleaf 700' ]
     ln -s "$T/elsewhere" "$T/out/edited"
-    fails 1 '*edited*File exists*' q restore --into "$T/out" "$T/snapshot" /d/edited
+    fails 1 "*'$T/out/edited': File exists*" q restore --into "$T/out" "$T/snapshot" /d/edited
     [ ! -e "$T/elsewhere" ]
     fails 1 '*not in the snapshot*' q restore --into "$T/none" "$T/snapshot" /typo
     [ ! -e "$T/none" ]
 
     install -d -o 1234 "$T/user"
+    install -d -m 1777 "$T/public"
+    for shared in user public; do
+        fails 1 '*other users can write*name a new directory*' q restore --into "$T/$shared" "$T/snapshot" /d/gone
+        [ ! -e "$T/$shared/gone" ]
+        q restore --into "$T/$shared/new" "$T/snapshot" /d/gone
+    done
     install -o 1234 "$T/snapshot" "$QUORUMFS_BIN/quorumctl" "$T/user"
     chmod 755 "$T"
     fails 0 '*left out*owners*' setpriv --reuid 1234 --regid 1234 --clear-groups \
