@@ -134,7 +134,7 @@ diff -r /run/before /etc/quorumfs
 : "a removal"
 umount /mnt/q
 dpkg -r quorumfs-server quorumfs
-grep 'stop quorumd.service' /run/told
+grep 'stop quorumfs-snapshot.timer quorumd.service' /run/told
 kill "$replica"
 wait "$replica" || true
 [ ! -e /usr/sbin/quorumd ]
