@@ -91,7 +91,7 @@ for _ in install upgrade; do
 done
 not grep stop /run/told
 dpkg -r quorumfs-static
-grep 'stop quorumd' /run/told
+grep 'stop quorumfs-snapshot.timer quorumd.service' /run/told
 not test -e /usr/bin/quorumfs
 rmdir /var/lib/quorumfs
 : >/run/told
