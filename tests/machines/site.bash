@@ -35,7 +35,7 @@ walk_the_first_hour()
     at web1 'systemctl enable --now nginx'
     install_archive
     start_the_replicas
-    walk 34567
+    walk 345678
     await prints hello page 8081/
     await at host2 'grep " ok  *host[123]$" /mnt/q/cron/job.runs'
     # The scenes need no cron job, but a web1 that writes.

@@ -19,12 +19,12 @@ setup_file()
 }
 
 @test "the page takes at most 12 commands to a locked job, and 15 to a deploy, and setup prints its commands" {
-    (($(route 1234 | wc -l) <= 12 && $(route 12567 | wc -l) <= 15))
+    (($(route 1234 | wc -l) <= 12 && $(route 12678 | wc -l) <= 15))
     walk 1
     start_the_replicas
-    prints 3 grep -cxFf <(route 345 | sed -n 's/^1 /    /p') "$T/said"
+    prints 3 grep -cxFf <(route 346 | sed -n 's/^1 /    /p') "$T/said"
     not at 4 quorumctl --timeout 2 --server host1 ls /
-    walk 34567
+    walk 345678
     walk 3 # It can be repeated.
     wait_for 20 answers hello
     prints 3 type_at 1 'quorumctl hosts | grep -c stop_jobs'

@@ -23,9 +23,9 @@ setup_file()
     prints '' at 1 ip "-$((FAMILY == 6 ? 4 : 6))" -oneline address show scope global
     guide 1 install-packages
     start_the_replicas
-    walk 567 s,/usr/local/share,/usr/share, # These steps need no mount.
+    walk 678 s,/usr/local/share,/usr/share, # These steps need no mount.
     wait_for 20 answers hello
-    walk 34
+    walk 345
     shut_down 1 2 3 4
     boot_all
     wait_for_site
