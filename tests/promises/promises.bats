@@ -64,7 +64,7 @@ play()
     ln -s "$QUORUMFS_BIN"/quorum{d,ctl} "$T/bin"
     ln -s "$QUORUMFS_TESTS/promises/forgetful_mount" "$T/bin/quorumfs"
     QUORUMFS_BIN=$T/bin QUORUMFS_NAME_CACHE=eager SUBJECTS=missing PROMISE_SECONDS=120 keeps_promises && false
-    grep 'AssertionError: .* is still missing' "$T/result"
+    grep 'is still missing after' "$T/result"
 }
 
 # bats test_tags=large
