@@ -1,0 +1,14 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# The race between an injected event and a program that follows the file (docs/internals/mount.md, "Appends reach readers after
+# their commit").
+#
+# bats file_tags=large
+
+load ../lib/cases
+export CASES=tail.py
+
+@test "an injected MODIFY does not lengthen a file whose last page the kernel still has" {
+    play overtaking_length
+}
