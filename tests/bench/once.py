@@ -40,7 +40,8 @@ def tick(command, count):
     os.close(opener)
     os.close(gate)
     runs = sum(len(caller.communicate()[0]) for caller in callers)
-    assert not any(caller.returncode for caller in callers) and runs == (1 if command == ONCE else count)
+    assert sorted(caller.returncode for caller in callers) == [0] * runs + [75] * (count - runs)
+    assert runs == (1 if command == ONCE else count)
     return [now - then for now, then in zip(counters(), before)]
 
 

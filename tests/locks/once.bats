@@ -27,6 +27,13 @@ next_tick()
 
 once() { "${ONCE[@]}" "$@"; }
 
+# skips OPTION...: the caller leaves the job to another one, without a word.
+skips()
+{
+    run -75 once "$@"
+    [ -z "$output" ]
+}
+
 # start_job OPTION...: starts a run that exits with the status that is written to $T/end. $! is the launcher.
 start_job()
 {
@@ -54,7 +61,7 @@ become_guest()
 }
 
 @test "of all callers of a tick, with and without a mount, one runs the job and the others are quiet" {
-    local tick callers
+    local tick callers caller
     for tick in 1 2 3; do
         next_tick
         callers=()
@@ -63,10 +70,13 @@ become_guest()
             in_background "${ONCE[@]}" $path -- echo "$tick" >>"$T/ran" 2>&1
             callers+=($!)
         done
-        wait_all "${callers[@]}"
-        once "$B/job" -- false
+        for caller in "${callers[@]}"; do
+            wait "$caller" || echo $? >>"$T/statuses"
+        done
+        skips "$B/job" -- false
     done
     has "$T/ran" 1 2 3
+    has "$T/statuses" 75 75 75 75 75 75
     results ok ok ok
     grep "^$(date -u -d "@$TICK" +%FT%TZ) .* $(uname -n)$" "$A/job"
 }
@@ -74,7 +84,7 @@ become_guest()
 @test "a failed job is not repeated, and only a success passes the check" {
     run -1 quorumctl once --check 1h "$B/job"
     run -123 once "$A/job" -- sh -c 'exit 123'
-    prints '' once "$B/job" -- echo again
+    skips "$B/job" -- echo again
     run -1 quorumctl --json once --check 1h "$B/job"
     json_has '. == {path: "/job", ok: false, last_success: null}'
     next_tick
@@ -91,7 +101,7 @@ become_guest()
     next_tick
     run -122 --separate-stderr once --json --retries 1 "$B/job" -- echo ran
     json_has '.error == "LOCKED" and (.text | contains("still has the lock"))'
-    prints '' once --retries 1 "$B/job" -- echo ran
+    skips --retries 1 "$B/job" -- echo ran
     echo 0 >"$T/end"
     wait $!
     results ok busy
@@ -102,7 +112,7 @@ become_guest()
     local job="$T/k/my \\job"
     run -1 "${GUEST[@]}" once --check 1h "$job"
     prints ran once "$job" -- echo ran
-    prints '' once "$job" -- echo ran
+    skips "$job" -- echo ran
     "${GUEST[@]}" once --check 1h "$job"
     next_tick
     prints ran once --mount "$T/k" '/team/my \job' -- echo ran
@@ -127,10 +137,9 @@ become_guest()
 }
 
 @test "-c gives the whole line to the shell of one host, under the lock" {
-    local mount
-    for mount in "$A" "$B"; do
-        M=$mount SHELL='' prints '' once "$mount/job" -c 'seq 3 | tac >"$M/new" && mv "$M/new" "$M/dump" && echo $0 >>"$T/ran"'
-    done
+    local line='seq 3 | tac >"$M/new" && mv "$M/new" "$M/dump" && echo $0 >>"$T/ran"'
+    M=$A SHELL='' prints '' once "$A/job" -c "$line"
+    M=$B SHELL='' skips "$B/job" -c "$line"
     sync -d "$B"
     has "$B/dump" 3 2 1
     has "$T/ran" /bin/sh
@@ -147,7 +156,7 @@ become_guest()
 }
 
 # by_cron LINE: prints what cron would mail for the line. JOB stands for a caller of the present tick.
-by_cron() { (cd "$T" && setsid -w sh -c "${1/JOB/${ONCE[*]} $B/job -- seq 9}; exit" 2>&1 </dev/null); }
+by_cron() { (cd "$T" && setsid -w sh -c "${1/JOB/${ONCE[*]} $B/job -- seq 9}; exit 0" 2>&1 </dev/null); }
 
 @test "a host that skips the job warns of a redirection or a pipe, but not of a log" {
     local line
@@ -169,21 +178,21 @@ by_cron() { (cd "$T" && setsid -w sh -c "${1/JOB/${ONCE[*]} $B/job -- seq 9}; ex
 
 # bats file_tags=large
 
-@test "a host that skips the job silently runs what follows it, and empties the file of '>f 2>&1'" {
+@test "a host that skips the job leaves out what follows '&&', but silently runs what follows ';', and empties the file of '>f 2>&1'" {
     once "$A/job" -- true
     echo precious | tee "$T/old" "$T/older" >"$T/dump"
     prints '' by_cron 'JOB && rm old'
     prints '' by_cron 'JOB; rm older'
     prints '' by_cron 'JOB >dump 2>&1'
-    [[ ! -e $T/old && ! -e $T/older && ! -s $T/dump ]]
+    [[ -s $T/old && ! -e $T/older && ! -s $T/dump ]]
 }
 
 @test "the journal gets the result of the run that has the tick" {
     run -3 once "$A/job" -- sh -c 'exit 3'
     : >"$T/journal"
     stream=$(stat -c %d:%i "$T/journal")
-    JOURNAL_STREAM=$stream once "$A/job" -- true >>"$T/journal" 2>&1
-    grep "^<6>.*$(uname -n) has the tick .* (exit-3)$" "$T/journal"
+    JOURNAL_STREAM=$stream once "$A/job" -- true >>"$T/journal" 2>&1 || [ $? = 75 ]
+    grep "^<6>.*$(uname -n) has the tick .* (exit-3); .*SuccessExitStatus=75$" "$T/journal"
     JOURNAL_STREAM=$stream prints '' by_cron JOB
 }
 
@@ -192,7 +201,8 @@ by_cron() { (cd "$T" && setsid -w sh -c "${1/JOB/${ONCE[*]} $B/job -- seq 9}; ex
     local start per
     for start in '2028-02-27 23:00' '2028-02-28 01:00' '2028-02-29 23:00' '2028-03-01 01:00'; do
         for per in 7d month; do
-            TZ=XXX-9 FAKETIME_DONT_FAKE_MONOTONIC=1 faketime -m "$start" quorumctl once --per "$per" "$A/$per" -- true
+            TZ=XXX-9 FAKETIME_DONT_FAKE_MONOTONIC=1 faketime -m "$start" quorumctl once --per "$per" "$A/$per" -- true ||
+                [ $? = 75 ]
         done
     done
     sync -d "$A"
@@ -257,7 +267,7 @@ start_foreign_work()
         prints ran quorumctl once --per 1h "$path" -- echo ran
         next_tick
         prints ran as 1000 "$T/quorumctl" once --per 1h "$path" -- echo ran
-        prints '' once "$T/k/job" -- echo ran
+        skips "$T/k/job" -- echo ran
     done
 }
 
@@ -270,11 +280,12 @@ start_foreign_work()
         retries+=($!)
         wait_for 30 waiters $((${#retries[@]} + 1))
     done
-    once --retries 3 "$B/job" -- false
+    skips --retries 3 "$B/job" -- false
     echo 7 >"$T/end"
     ends_with 7 "$first"
     ends_with 1 "${retries[0]}"
-    wait_all "${retries[@]:1}"
+    ends_with 0 "${retries[1]}"
+    ends_with 75 "${retries[2]}"
     has "$T/ran" run run
     results exit-7 exit-1 ok
 }
@@ -333,7 +344,7 @@ start_foreign_work()
     results exit-127
     run -125 --separate-stderr once --json --key "$T/missing" "$A/job" -- true
     json_has '.text | contains("missing")'
-    run -0 --separate-stderr once --json --session-timeout 10 "$A/job" -- true
+    run -75 --separate-stderr once --json --session-timeout 10 "$A/job" -- true
     json_has .warning
     quorumctl create --lifetime lock "$A/locks"
     sync -d "$A"

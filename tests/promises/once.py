@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Without --retries, `quorumctl once` runs no tick twice. It skips no tick while all callers of that tick exit with 0.
+"""Without --retries, `quorumctl once` runs no tick twice. It skips no tick while all callers of that tick exit with 0 or 75.
 
 Jobs and callers write to logs on the local disk, and only those are judged. A guest is a user who reaches nothing but a mount,
 and whom that mount cannot see. A scene has one of the severe troubles, or each with ONCE_TROUBLES=all.
@@ -21,7 +21,7 @@ from world import BIN, NOBODY, ON_KERNEL, PATIENCE, T, append, error_of, read, w
 HAS_ALL_TROUBLES = NEEDS_SMALL_DISK = os.environ.get('ONCE_TROUBLES') == 'all'
 TICK_SECONDS = 0.6
 SESSION = 4  # seconds, of the mount in a scene
-FAILED, BUSY = 3, 122
+FAILED, SKIPPED, BUSY = 3, 75, 122
 
 
 class Job:
@@ -52,7 +52,7 @@ class Job:
     def collect(self, tick, caller) -> int:
         said = caller.communicate(timeout=4 * PATIENCE)[1]
         journal.note('once', f'tick {tick}: status {caller.returncode} {said}')
-        assert said or caller.returncode in (0, FAILED, -signal.SIGKILL), f'status {caller.returncode} without a message'
+        assert said or caller.returncode in (0, FAILED, SKIPPED, -signal.SIGKILL), f'status {caller.returncode} without a message'
         append(self.exits, f'{tick} {caller.returncode}\n'.encode())
         return caller.returncode
 
@@ -66,7 +66,8 @@ class Job:
             statuses[tick].append(status)
         for tick, found in statuses.items():
             assert runs[tick] <= 1, f'tick {tick} of {self.path} has run {runs[tick]} times'
-            assert runs[tick] or any(found), f'tick {tick} of {self.path} was skipped, and all callers exited with 0'
+            assert runs[tick] or set(found) != {SKIPPED}, f'all callers have skipped tick {tick} of {self.path}'
+            assert found.count(0) <= runs[tick], f'a caller of tick {tick} of {self.path} exited with 0 without a run'
 
 
 def prepare(directory):
@@ -83,7 +84,7 @@ class Cron(Program):
         tick = self.job.await_tick()
         if self.random.random() < 0.6:  # Otherwise the nearest host would win each tick.
             status = self.job.collect(tick, self.job.call(self.host, tick, is_guest=self.host.name == 'container'))
-            assert status in (0, FAILED, BUSY), f'tick {tick} has the status {status}'
+            assert status in (0, FAILED, SKIPPED, BUSY), f'tick {tick} has the status {status}'
 
     def check(self):
         self.job.judge()

@@ -288,11 +288,12 @@ SCRIPT
     prints ran at 4 quorumctl once --per 1d /mnt/q/old.runs -- echo ran
 }
 
-# skips_today RECORD
+# skips_today RECORD. Only for 0.11.0: its quorumctl exits with 0.
 skips_today()
 {
     at 4 quorumctl once --check 2d "$1"
-    prints '' at 4 quorumctl once --per 1d "$1" -- echo ran || [ "$(date +%F)" != "$DAY" ]
+    run at 4 quorumctl once --per 1d "$1" -- echo ran
+    [[ ($status == 0 || $status == 75) && -z $output ]] || [ "$(date +%F)" != "$DAY" ]
 }
 
 use_services_with_new_programs()

@@ -2,8 +2,8 @@
  *
  * Tells whether the caller of `quorumctl once` takes its standard output for the job's result.
  *
- * A host that skips a job prints nothing and exits with 0. So `once RECORD -- dump | gzip > f` gives f an empty dump on each
- * such host. Only the descriptors count, never the text of the line (docs/decisions.md, "A skipped job exits with 0").
+ * A host that skips a job prints nothing. So `once RECORD -- dump | gzip > f` gives f an empty dump on each
+ * such host. Only the descriptors count, never the text of the line (docs/decisions.md, "A skipped job exits with 75").
  */
 #pragma once
 
