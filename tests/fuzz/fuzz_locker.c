@@ -34,6 +34,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct command_line tail = child;
     const char *path = command_line_only_path(&child, name, "lock");
     CHECK(path == NULL || strncmp(path + command_line_dir_len(path), "lock", 4) == 0);
+    CHECK(child.len > 0 || !(command_line_is_mkdir(&child) || command_line_makes_parents(&child)));
+    CHECK(!command_line_is_mkdir(&child) || memmem(child.text, child.len, "mkdir", 5) != NULL);
+    CHECK(!command_line_makes_parents(&child) || memchr(child.text, 'p', child.len) != NULL);
     if (command_line_wraps(&parent, &child, &tail)) {
         CHECK(tail.len <= parent.len &&
               memcmp(parent.text + parent.len - tail.len, tail.text, tail.len) == 0);

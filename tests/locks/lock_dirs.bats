@@ -126,10 +126,10 @@ PYTHON
 }
 
 # bats test_tags=large
-@test "the rmdir of an ordinary directory publishes no half of a new content" {
+@test "the rmdir of an ordinary directory publishes no half of another program's new content" {
     echo old >"$A/conf"
     mkdir "$A/d"
-    { echo half; rmdir "$A/d"; sync "$B"; has "$B/conf" old; } >"$A/conf"
+    { echo half; sh -c 'rmdir "$0"; exit' "$A/d"; sync "$B"; has "$B/conf" old; } >"$A/conf"
 }
 
 # bats test_tags=large

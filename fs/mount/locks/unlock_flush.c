@@ -31,6 +31,7 @@
 #include "fs/mount/base/process.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/mapped.h"
+#include "fs/mount/publish/parts.h"
 #include "fs/mount/publish/publish_internal.h"
 
 /* The state of a flush's wait for the publish of one file. */
@@ -129,9 +130,8 @@ static bool stays_unpublished(const struct unlock_flush *flush, const struct pub
     bool waits_for_pages = flush->phase <= PHASE_PAGES && mapped_is_written(publish->inode);
     return waits_for_pages || publish->pending.precondition.is_set ||
            publish->pending.refused.err != ERR_OK ||
-           (is_new_content(publish) &&
-            (flush->leaves_new_content || flush->holder.tgid == UNLOCK_FLUSH_NOBODY.tgid ||
-             is_of_others(publish, &flush->holder)));
+           (is_new_content(publish) && (flush->holder.tgid == UNLOCK_FLUSH_NOBODY.tgid ||
+                                        is_of_others(publish, &flush->holder)));
 }
 
 /* Lets the unlock ask for the next change if that may be the holder's. Such a change must not be kept after a failure,
@@ -140,6 +140,9 @@ static void ask_for_holder(const struct unlock_flush *flush, struct publish *pub
 {
     struct change *change = publish->in_flight ? &publish->sent : &publish->pending;
     change->is_asked = change->is_asked || !is_of_others(publish, &flush->holder);
+    if (flush->is_for_name && !publish->in_flight && is_new_content(publish)) {
+        parts_note_overdue(publish->inode); /* Only its close gives CLOSE_WRITE. */
+    }
 }
 
 /* ---- phases ---- */

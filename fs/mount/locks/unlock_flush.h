@@ -22,8 +22,7 @@ enum unlock_flush_phase {
 /* The caller embeds this struct. The struct must stay alive until `done` or unlock_flush_cancel is called. */
 struct unlock_flush {
     void (*done)(struct unlock_flush *flush);
-    bool
-        leaves_new_content; /* even that of the holder, because the name that goes may be no lock */
+    bool is_for_name; /* the name that goes may be no lock, so a new content may be half written */
     /* This and the following fields are private. `mount` is NULL unless the flush is waiting. */
     struct mount *mount;
     struct process_family holder;

@@ -44,6 +44,28 @@ TEST(a_locking_command_gets_only_options_numbers_and_the_lock)
     }
 }
 
+TEST(mkdir_and_its_option_for_parents_are_recognized)
+{
+    static const struct {
+        const char *line;
+        bool is_mkdir;
+        bool makes_parents;
+    } rows[] = {
+        {"/bin/mkdir~-m~u=rwx,go=~backup~", true, false},
+        {"busybox~mkdir~-vp~a~", true, true},
+        {"mkdir~a~--par~", true, true},
+        {"mkdir~--context=tmp~--~-p~", true, false},
+        {"/bin/sh~/bin/mkdir~", false, false},
+        {"busybox~", false, false},
+        {"", false, false},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct command_line line = line_of(rows[i].line);
+        assert_int_equal(command_line_is_mkdir(&line), rows[i].is_mkdir);
+        assert_int_equal(command_line_makes_parents(&line), rows[i].makes_parents);
+    }
+}
+
 TEST(a_number_that_equals_the_name_does_not_hide_the_path)
 {
     struct command_line line = line_of("mkdir~-m~700~/q/700~");
