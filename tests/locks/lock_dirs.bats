@@ -108,7 +108,7 @@ PYTHON
     python <<'PYTHON'
 fd = os.open(f'{A}/serial', O_WRONLY)
 def hold(name, number, release):
-    os.setpgid(0, 0)
+    os.setsid()
     os.mkdir(f'{A}/{name}')
     tell(f'holds{number}')
     wait_to_be_told(f'written{number}')
