@@ -819,16 +819,16 @@ PYTHON
         done'
 }
 
-@test "a mount logs once that it cannot tell whose condition it has got" {
-    scenario set_conditions
+@test "a mount without pids refuses a condition, logs that once, and still has set -v" {
+    scenario condition_outlasts_other_write
     run ! grep condition_without_pid "$T/b.log"
     without_pids
-    scenario set_conditions
+    local version
+    version=$(znode "$B/f" version)
+    for _ in 1 2; do
+        fails_with 'not supported' setfattr -n user.znode.if-version -v "$version" "$B/f"
+    done
     prints 1 grep -c 'level=warn .*event=condition_without_pid .*--pid host' "$T/b.log"
-}
-
-@test "known fault: without pids, another program's write uses up a condition" {
-    scenario condition_outlasts_other_write
-    without_pids
-    fails_with 'the change was made without its condition' scenario condition_outlasts_other_write
+    echo "set -v $version /f next" >"$B/.quorumfs/ctl"
+    prints next cat "$B/f"
 }

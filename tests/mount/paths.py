@@ -265,13 +265,6 @@ def require_version(path):
     os.setxattr(path, 'user.znode.if-version', os.getxattr(path, 'user.znode.version'))
 
 
-def set_conditions():
-    write(f'{B}/f', 'old')
-    for text in 'one', 'two':
-        require_version(f'{B}/f')
-        write(f'{B}/f', text)
-
-
 def condition_outlasts_other_write():
     def set_and_write():
         require_version(f'{B}/f')

@@ -3,7 +3,7 @@
  * The I/O of a record. See record_file.h.
  *
  * A relay passes no write, so a caller without a key sends `set -v` to the mount's `.quorumfs/ctl`. The attribute
- * user.znode.if-version would not do: a mount that cannot see its callers can apply it to another caller's write.
+ * user.znode.if-version would not do: a mount that cannot see its callers refuses it.
  * A child makes each call on the mount, so that a frozen mount holds up neither the session nor the timeout.
  */
 #include "fs/ctl/run/record_file.h"
