@@ -7,7 +7,7 @@
  *                    replacement, while the kinode has only readers
  *     current  ------------------------------------------------------>  old
  *              <------------------------------------------------------
- *                    change in place, lock, polling, last close
+ *                    change in place, lock, polling, rewind, last close
  *
  * A current kinode shows every change. An old kinode shows its version, and no name resolves to it. The way back is
  * called "moving on". A kinode from which a program is running becomes old at every change, and does not move on.
