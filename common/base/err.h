@@ -117,7 +117,8 @@
     X(IMPORTS_FULL, 130, EAGAIN, "imports have raised the zxids 256 times already")                \
     X(SNAPSHOT_FULL, 131, EAGAIN, "the store has more than 100,000 files")                         \
     X(DESCRIPTORS_FULL, 132, EAGAIN, "too many open files: raise ulimit -n or LimitNOFILE=")       \
-    X(PROCESSES_FULL, 133, EAGAIN, "too many processes: raise ulimit -u or TasksMax=")
+    X(PROCESSES_FULL, 133, EAGAIN, "too many processes: raise ulimit -u or TasksMax=")             \
+    X(OVERTAKEN, 134, EIO, "another host has changed the file since it was closed")
 
 enum err {
 #define ERR_ENUM(name, number, errno_value, text) ERR_##name = (number),

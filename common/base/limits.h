@@ -115,6 +115,11 @@
 #define WRITES_IN_FLIGHT_MAX 256u    /* unanswered writes of one session */
 #define SESSIONS_MAX         262144u /* sessions of an ensemble: two each for 100,000 hosts */
 #define ZK_SESSIONS_MAX      196608u /* ZooKeeper sessions; the rest is kept for mounts */
+/* The answers of an expired session are kept for a week, which outlasts the repair of a network. A busy mount has 15 KiB
+ * of them, so those of 16,000 such hosts fit. */
+#define KEPT_ANSWERS_S         (7u * 24u * 3600u)
+#define KEPT_ANSWERS_BYTES_MAX (256u * MIB)
+#define KEPT_SESSION_BYTES_MAX (4u * MIB) /* one session must not displace all others */
 /* Below FEATURE_FLEETS, the limits for sessions, keys and reports are smaller by this factor (tree_fleet_limit). */
 #define FLEET_FACTOR         4u
 #define CONNECTIONS_MAX      32768u /* client connections of a replica */

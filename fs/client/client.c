@@ -321,6 +321,9 @@ void client_status(const struct client *client, struct client_status *out)
     out->ensemble = client->attach.ensemble;
     out->failed_rounds = client->attach.failures / client->servers.count;
     out->is_reached = client->link != NULL && stream_is_reached(client->link->stream);
+    for (size_t i = 0; client->phase < PHASE_WELCOMED && i < client->servers.count; i++) {
+        out->is_replaced = out->is_replaced || client->servers.list[i].is_foreign;
+    }
 }
 
 uint64_t client_zxid_seen(const struct client *client)

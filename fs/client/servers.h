@@ -37,6 +37,7 @@ struct server {
     bool is_away;                     /* the server has failed since it last answered */
     bool is_tried;                    /* an attempt has failed in this round */
     bool is_refusing;                 /* the server refused this client at the last attempt */
+    bool is_foreign;                  /* it did so because it belongs to another ensemble */
     char reason[SERVER_REASON_BYTES]; /* why the last attempt failed; "" if unknown */
     /* the server's own explanation of why it is not serving, or "" */
     char health[SERVER_HEALTH_BYTES];

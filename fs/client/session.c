@@ -33,8 +33,12 @@ void session_open(struct client *client)
     attach_set_phase(client, PHASE_OPENING);
 }
 
-static void forget(struct client *client)
+/* Returns the key of the session. */
+static struct client_key forget(struct client *client)
 {
+    struct client_key key;
+
+    client_get_key(client, &key);
     if (!client_is_closing(client)) {
         log_warn("client", "session_expired", "session=%llu",
                  (unsigned long long)client->session.id);
@@ -43,6 +47,15 @@ static void forget(struct client *client)
     client->status.epoch = 0;
     client->session.lease_until_ms = 0;
     memset(client->session.password, 0, sizeof client->session.password);
+    return key;
+}
+
+static void report_loss(struct client *client)
+{
+    const struct client_key ended = forget(client);
+
+    client_notify_state(client, CLIENT_LOST);
+    calls_expired(client, client->session.is_restored ? NULL : &ended);
 }
 
 void session_send_close(struct client *client)
@@ -69,16 +82,13 @@ void session_close_answered(struct client *client, enum err err)
 
 void session_expired(struct client *client)
 {
-    forget(client);
     if (client->phase == PHASE_OPENED) {
-        client_notify_state(client, CLIENT_LOST);
-        calls_expired(client);
+        report_loss(client);
         attach_leave(client, "the session has expired", LEAVE_FOR_SAME);
         return;
     }
     attach_set_phase(client, PHASE_WELCOMED);
-    client_notify_state(client, CLIENT_LOST);
-    calls_expired(client);
+    report_loss(client);
     if (client->leader != 0 && !client_is_closing(client)) {
         session_open(client);
     }
@@ -90,9 +100,7 @@ void session_refused(struct client *client)
     uint64_t end_ms = client->session.lease_until_ms + client->session.timeout_ms / 4;
 
     if (client->session.id != 0 && clock_boottime_ms() >= end_ms) {
-        forget(client);
-        client_notify_state(client, CLIENT_LOST);
-        calls_expired(client);
+        report_loss(client);
     }
 }
 
@@ -132,7 +140,7 @@ static void state_restored(struct client *client, uint64_t zxid)
     client->session.marked_zxid = 0;
     client->session.is_restored = client->options.promises;
     if (client->session.is_restored) {
-        calls_expired(client); /* This also ends the writes that were waiting for a session. */
+        calls_expired(client, NULL); /* This also ends the writes that wait for a session. */
     }
     client->calls.unreported_zxid = 0; /* A restore invalidates all caches anyway. */
     watches_restored(client);
@@ -150,6 +158,7 @@ static void note_attached(struct client *client, const Wire__Opened *opened)
 {
     client->session.id = opened->session;
     client->status.epoch = opened->epoch;
+    client->status.feature_level = opened->feature_level;
     client->session.timeout_ms = opened->timeout_ms;
     if (opened->password.len == PASSWORD_BYTES) {
         memcpy(client->session.password, opened->password.data, PASSWORD_BYTES);

@@ -53,11 +53,12 @@ struct change {
     const Wire__Identity *identity;
     Wire__Seen **seen; /* the conditions of `op` */
     size_t seen_count;
-    uint64_t sequence;       /* number within the epoch, from 1 */
-    uint64_t answered_below; /* the client has the replies to all lower sequence numbers */
-    uint64_t call;           /* identifies the request in the reply */
-    bool tell_me;            /* the client wants the events of its change */
-    bool is_checked;         /* skip command_check_op: the caller has already checked the changes */
+    Wire__FirstTry *first_try; /* or NULL */
+    uint64_t sequence;         /* number within the epoch, from 1 */
+    uint64_t answered_below;   /* the client has the replies to all lower sequence numbers */
+    uint64_t call;             /* identifies the request in the reply */
+    bool tell_me;              /* the client wants the events of its change */
+    bool is_checked; /* skip command_check_op: the caller has already checked the changes */
     /* The requesting program on the client's host. Empty if the client acts for itself. */
     ProtobufCBinaryData program;
     uint32_t program_uid;

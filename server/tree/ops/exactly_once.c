@@ -198,6 +198,27 @@ void tree_answers_drop(struct tree *tree, uint64_t session)
     row_remove_prefix(tree, key_of(ANSWER_ROW, session));
 }
 
+static bool add_bytes(void *arg, const struct row *row)
+{
+    *(uint64_t *)arg += row->value_len;
+    return true;
+}
+
+uint64_t tree_answers_bytes(struct tree *tree, uint64_t session)
+{
+    uint64_t bytes = 0;
+
+    row_scan(tree, key_of_answer(session, 0), NUMBER_PREFIX_BYTES, add_bytes, &bytes);
+    return bytes;
+}
+
+uint64_t tree_answer_bytes(struct tree *tree, uint64_t session, uint64_t sequence)
+{
+    const struct buffer *row = row_read(tree, key_of_answer(session, sequence));
+
+    return row != NULL ? row->len : 0;
+}
+
 /* Loads the node under the name that the log entry `zxid` gave it. If that name is gone, uses any remaining name. */
 static bool load_now(struct tree *tree, uint64_t ino, uint64_t zxid, struct node *out)
 {

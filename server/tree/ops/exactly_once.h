@@ -35,6 +35,9 @@ enum err tree_answer_find_in_order(struct tree *tree, uint64_t session, uint64_t
 void tree_answer_restart(struct tree *tree, uint64_t session);
 void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_answer *saved);
 void tree_answers_drop(struct tree *tree, uint64_t session);
+/* The size of all answers of the session, and of the one in the slot of this sequence number. */
+uint64_t tree_answers_bytes(struct tree *tree, uint64_t session);
+uint64_t tree_answer_bytes(struct tree *tree, uint64_t session, uint64_t sequence);
 /* Fills in the result from a saved answer. The result gets the node's current attributes. */
 void tree_answer_replay(struct apply *apply, const struct saved_answer *saved);
 operation_apply tree_answer_cancel;

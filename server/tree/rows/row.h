@@ -23,6 +23,9 @@
  *     'S' be64(session)                    a session
  *     'O' nonce                            be64(session) that was opened with the nonce
  *     'W' be64(session) be16(slot)         a saved answer
+ *     'W' be64(session)                    the record of an expired session whose answers are kept
+ *     'W' be64(0) be64(zxid)               be64(session) that this entry has ended (ops/kept_answers.c)
+ *     'W' be64(0)                          be64(size of the kept answers) be64(oldest such zxid)
  *     'T' be64(session)                    be64: total size of the session's uploads
  *     'T' be64(session) be64(upload)        summary of an uploaded write
  *     'T' be64(session) be64(upload) be32(part)
