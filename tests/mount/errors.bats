@@ -17,8 +17,8 @@ setup()
     OPTIONS="-o inotify=off" mount_tree a
 }
 
-@test "ETIMEDOUT: uncached lookups fail while no replica answers; EINTR: a signal ends the wait of a hard mount" {
-    OPTIONS="-o timeo=1" mount_tree t 1
+@test "ETIMEDOUT: uncached lookups fail while no replica answers; EINTR: TERM ends the wait of a hard mount" {
+    OPTIONS="-o soft,timeo=1" mount_tree t 1
     OPTIONS="-o hard" mount_tree h 1
     kill_replica 1
     python <<'PYTHON'
@@ -29,10 +29,11 @@ fails(ETIMEDOUT, os.stat, "t/unknown")
 root = os.open("t", O_RDONLY)
 fails(ETIMEDOUT, os.fsync, root)
 assert time.monotonic() - begin < 10
-signal.signal(signal.SIGALRM, lambda number, frame: None)
-signal.setitimer(signal.ITIMER_REAL, 0.5, 0.5) # repeat the signal, because the first may arrive before the call
+signal.signal(signal.SIGTERM, lambda number, frame: None)
+caller = os.getpid()
+sender = fork(lambda: [(time.sleep(0.5), os.kill(caller, signal.SIGTERM)) for _ in range(2 * PATIENCE)])  # pace: one may come too early
 fails(EINTR, os.mkdir, "h/new")
-signal.setitimer(signal.ITIMER_REAL, 0) # Python no longer handles signals while it exits
+kill(sender)
 PYTHON
     start_replica 1
     wait_for 20 serves 1

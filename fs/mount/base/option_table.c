@@ -238,11 +238,13 @@ static const struct mount_option table[] = {
     {"stop_jobs", take_flag, FIELD(stop_jobs), .show = show_flag,
      .help = "  stop_jobs              end a job before it loses a lock in a directory with\n"
              "                         the lifetime 'lock'\n"},
-    {"hard", take_flag, FIELD(hard), .off = "soft", .show = show_flag,
-     .help = "  soft, hard             soft (default) gives up after timeo; hard waits forever\n"},
+    {"hard", take_flag, FIELD(hard), GIVEN(hard_given), .preset = "hard", .off = "soft",
+     .show = show_flag,
+     .help = "  hard, soft             hard (default) waits through an outage; soft gives up\n"
+             "                         after timeo\n"},
     {"retry", take_minutes, VALUE(retry_ms), GIVEN(retry_given),
      .help = "  retry=MINUTES          how long a start looks for the ensemble (default 10 s;\n"
-             "                         with bg or hard: no limit)\n"},
+             "                         with bg, or hard written out: no limit)\n"},
     {"bg", take_flag, FIELD(background), .off = "fg",
      .help = "  bg, fg                 bg returns after 10 s and mounts later (default fg)\n"},
     {"protect", take_flag, FIELD(protect), GIVEN(protect_given), .off = "noprotect",
@@ -280,10 +282,10 @@ static const struct mount_option table[] = {
      .show = show_seconds,
      .help = "  session_timeout=S      end the session after S seconds without contact\n"
              "                         (default 10)\n"},
-    {"timeo", take_seconds, VALUE(timeo_ms), GIVEN(timeo_given), .preset = "timeo=10", .min = 1,
-     .max = DAY_S, .show = show_seconds,
-     .help = "  timeo=S                give up after S seconds without a leader (default 10;\n"
-             "                         with stop_jobs at least session_timeout)\n"},
+    {"timeo", take_seconds, VALUE(timeo_ms), .preset = "timeo=10", .min = 1, .max = DAY_S,
+     .show = show_seconds,
+     .help = "  timeo=S                calls that give up do so after S seconds without a\n"
+             "                         leader (default 10)\n"},
     {"publish_after", take_seconds, VALUE(publish_after_ms), .min = 1, .max = DAY_S,
      .show = show_seconds,
      .help = "  publish_after=S        publish a file that stays open at most S seconds after\n"

@@ -40,7 +40,7 @@ static void answer_read(const char *text, uint64_t bytes, uint64_t zxid)
 TEST_F(a_fetch_brings_the_whole_file_and_its_attributes)
 {
     fetch("open");
-    assert_int_equal(fixture_call("read")->options.timeout_ms, env.options.timeo_ms);
+    assert_int_equal(fixture_call("read")->options.timeout_ms, 0);
     answer_read("text", 4, 5);
     expect_events("read; open -> OK");
     assert_non_null(content_current(file));
@@ -100,8 +100,9 @@ TEST_F(an_answer_that_does_not_fit_the_file_is_refused)
     assert_null(file->content);
 }
 
-TEST_F(a_read_that_timed_out_is_an_outage)
+TEST_F(a_read_that_timed_out_is_an_outage_of_a_soft_mount)
 {
+    env.options.hard = false;
     fetch("open");
     answer_error("read", ERR_TIMEOUT);
     expect_events("read; open -> TIMEOUT");

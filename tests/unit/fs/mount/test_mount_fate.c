@@ -7,7 +7,7 @@
 #include "tests/lib/asserts.h"
 #include "tests/lib/test.h"
 
-#define LIVES       .has_living_writers = true
+#define LIVES       .has_open_writers = true
 #define AGAIN       FATE_SEND_AGAIN, false, LATER_STAY
 #define KEEP        FATE_KEEP, false, LATER_STAY
 #define HERE        FATE_APPLY_HERE, false, LATER_STAY
@@ -57,8 +57,21 @@ static const struct {
     {"an append was not sent yet",
      {.cause = ERR_SESSION_EXPIRED, .is_unsent = true, .appends = true, .is_asked = true, LIVES},
      {KEEP}},
-    {"a stopped job's change was not sent yet",
+    {"the file was closed before its change was sent",
      {.cause = ERR_SESSION_EXPIRED, .is_unsent = true},
+     {DROP(LATER_STAY)}},
+    {"a lock holder's change was not sent yet",
+     {.cause = ERR_SESSION_EXPIRED, .is_unsent = true, .is_fenced = true, LIVES},
+     {DROP(LATER_STAY)}},
+    {"an upload has ended with its session",
+     {.cause = ERR_SESSION_EXPIRED, .has_crossed = true, .is_asked = true},
+     {AGAIN}},
+    {"the next session lacks the upload", {.cause = ERR_STAGE_LOST, .has_crossed = true}, {AGAIN}},
+    {"the ensemble was restored meanwhile",
+     {.cause = ERR_SESSION_EXPIRED, .has_crossed = true, .is_fenced = true, LIVES},
+     {DROP(LATER_STAY)}},
+    {"the replicas no longer know whether it was applied",
+     {.cause = ERR_ANSWER_LOST, .has_crossed = true, .appends = true, LIVES},
      {DROP(LATER_STAY)}},
 
     {"another host has filled the empty file",
@@ -89,12 +102,14 @@ static void check_invariants(const struct fate_facts *facts)
 {
     const struct fate fate = fate_decide(facts);
     if (fate.action == FATE_KEEP) {
-        assert_true(facts->has_living_writers);
+        assert_true(facts->has_open_writers);
+        assert_true(!facts->is_fenced || facts->cause != ERR_SESSION_EXPIRED);
         assert_true(facts->is_unsent || !facts->is_asked);
         assert_true(facts->is_unsent || !facts->appends ||
                     (facts->cause != ERR_SESSION_EXPIRED && facts->cause != ERR_TIMEOUT));
     }
-    assert_true(fate.action != FATE_SEND_AGAIN || facts->cause != ERR_SESSION_EXPIRED);
+    assert_true(fate.action != FATE_SEND_AGAIN || facts->cause != ERR_SESSION_EXPIRED ||
+                (facts->has_crossed && !facts->is_fenced));
     assert_true(fate.action != FATE_DROP || fate.tells_writers || facts->is_incomplete);
 }
 
@@ -103,7 +118,7 @@ TEST(the_invariants_hold_for_every_error_and_all_facts_of_a_named_file)
 #define CAUSE(name, number, errno_value, text) ERR_##name,
     static const enum err causes[] = {ERR_TABLE(CAUSE)};
     for (size_t i = 1; i < COUNT(causes); i++) {
-        for (unsigned bits = 0; bits < 1u << 10; bits++) {
+        for (unsigned bits = 0; bits < 1u << 12; bits++) {
             check_invariants(&(struct fate_facts){.cause = causes[i],
                                                   .shape = (enum fate_shape)(bits & 3u),
                                                   .is_unsent = causes[i] == ERR_SESSION_EXPIRED &&
@@ -114,7 +129,9 @@ TEST(the_invariants_hold_for_every_error_and_all_facts_of_a_named_file)
                                                   .is_conditional = (bits & 64u) != 0,
                                                   .is_guarded = (bits & 128u) != 0,
                                                   .is_asked = (bits & 256u) != 0,
-                                                  .has_living_writers = (bits & 512u) != 0});
+                                                  .has_open_writers = (bits & 512u) != 0,
+                                                  .is_fenced = (bits & 1024u) != 0,
+                                                  .has_crossed = (bits & 2048u) != 0});
         }
     }
 }

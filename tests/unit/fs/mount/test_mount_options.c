@@ -152,28 +152,24 @@ TEST_F(options_of_fstab_are_accepted_and_kernel_ones_handed_on)
     assert_string_equal(options.fsname, "a,b");
 }
 
-TEST_F(with_stop_jobs_calls_wait_as_long_as_the_session_lasts)
+TEST_F(calls_wait_by_default_and_timeo_does_not_follow_the_session)
 {
-    expect_accepted(true, "quorumfs a /m -o session_timeout=60,stop_jobs");
-    assert_int_equal(options.timeo_ms, 60000);
-    expect_accepted(true, "quorumfs a /m -o stop_jobs,session_timeout=6");
+    expect_accepted(true, "quorumfs a /m -o session_timeout=120,stop_jobs");
+    assert_true(options.hard);
     assert_int_equal(options.timeo_ms, 10000);
-    expect_accepted(true, "quorumfs a /m -o session_timeout=60");
-    assert_int_equal(options.timeo_ms, 10000);
-    expect_accepted(true, "quorumfs a /m -o timeo=10,stop_jobs,session_timeout=60");
-    assert_int_equal(options.timeo_ms, 10000);
-    assert_non_null(strstr(options.shown, "timeo=10"));
+    expect_accepted(true, "quorumfs a /m -o soft");
+    assert_false(options.hard);
+    assert_int_equal(options.retry_ms, 0);
 }
 
 TEST_F(only_options_that_differ_from_their_defaults_are_shown_without_paths)
 {
-    expect_accepted(true, "quorumfs a /m -o soft,async,timeo=10,cache=64M,inotify=full,ro,log=/l");
+    expect_accepted(true, "quorumfs a /m -o hard,async,timeo=10,cache=64M,inotify=full,ro,log=/l");
     assert_string_equal(options.shown, "defaults");
     expect_accepted(true, "quorumfs a /m -o cache=1M,timeo=60,session_timeout=60,versions=off,"
-                          "name_cache,no_name_cache,mirror=/d,hard,stop_jobs");
-    assert_string_equal(
-        options.shown,
-        "stop_jobs,hard,mirror,no_name_cache,versions=off,session_timeout=60,cache=1048576");
+                          "name_cache,no_name_cache,mirror=/d,soft,stop_jobs");
+    assert_string_equal(options.shown, "stop_jobs,soft,mirror,no_name_cache,versions=off,session_"
+                                       "timeout=60,timeo=60,cache=1048576");
 }
 
 TEST_F(the_generic_options_of_fstab_and_mount_are_accepted)

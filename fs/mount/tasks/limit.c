@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The rules of limit.h. They are evaluated only in an outage, so other calls pay nothing for them.
+ */
+#include "fs/mount/tasks/limit.h"
+
+/* True if the task waits for something that the outage withholds. A replica without a leader still answers most reads. */
+static bool is_held_up(const struct task *task)
+{
+    struct mount *mount = task->mount;
+    if (task->req == NULL || task_is_replying(task)) {
+        return false;
+    }
+    if (task->fetch.fetch != NULL && task->outlasts_outage) {
+        return false; /* An error would kill a program that maps the file. */
+    }
+    if (task->fetch.fetch != NULL || (task->call != NULL && !task->needs_leader)) {
+        return mount_status(mount).replica == 0 ||
+               uv_now(mount->loop) - task->asked_ms >= mount->options->timeo_ms;
+    }
+    return task->call != NULL || task->deadline_ms != 0 || task->hooks.give_up != NULL;
+}
+
+static bool is_in_lock_dir(const struct task *task)
+{
+    const struct inode *inode = task->dir != NULL ? task->dir : task->inode;
+    for (unsigned depth = 0; inode != NULL && depth < INODE_DEPTH_MAX; depth++) {
+        if (wire_lifetime(&inode->attr) == WIRE__LIFETIME__LIFETIME_LOCK) {
+            return true;
+        }
+        inode = inode_parent(task->mount, inode);
+    }
+    return false;
+}
+
+static bool is_try_for_lock(struct task *task)
+{
+    struct mount *mount = task->mount;
+    if (task->has_no_deadline || task->is_of_job || !is_in_lock_dir(task)) {
+        return false;
+    }
+    task->is_of_job = mount->tasks->is_in_job(mount, fuse_req_ctx(task->req)->pid);
+    return !task->is_of_job;
+}
+
+/* The kernel locks a directory while one of its names or its attributes are changed. */
+static bool blocks_mirror(const struct task *task)
+{
+    bool is_on_dir = task->inode != NULL && task->inode->attr.kind == WIRE__KIND__KIND_DIR;
+    return task->mount->options->mirror != NULL && (task->dir != NULL || is_on_dir);
+}
+
+bool limit_is_reached(struct task *task)
+{
+    if (!is_held_up(task)) {
+        return false;
+    }
+    mount_look_for_shutdown(task->mount);
+    return !mount_waits(task->mount) || task->gives_up || task->is_exit || blocks_mirror(task) ||
+           is_try_for_lock(task);
+}
