@@ -413,6 +413,17 @@ void client_cancel(struct client *client, struct call *call)
     (void)call;
 }
 
+void client_time_out(struct client *client, struct call *call)
+{
+    (void)client;
+    ((struct fixture_call *)(void *)call)->is_timed_out = true;
+}
+
+void client_keep_call(struct call *call, enum keep keep)
+{
+    ((struct fixture_call *)(void *)call)->keep = keep;
+}
+
 enum err client_watch(struct client *client, const struct client_watch_options *options,
                       struct client_watch **out)
 {
