@@ -452,19 +452,41 @@ start_wrapper()
     [ "$(tail -n 1 "$T/beats")" -lt "$(cat "$T/next")" ]
 }
 
-@test "lock: all processes of a holder that is cut off are dead before the next holder starts" {
-    # The holder knows only one replica, which is then frozen. The program exits on SIGTERM, but its child does not.
-    start_ctl 1 lock --session-timeout 4 /l -- \
-        sh -c 'trap "exit 0" TERM; setsid sh -c "echo \$\$ >\"\$0\"; exec sleep 1000" "$0" & wait' "$T/child"
+@test "lock: all processes of a holder that is cut off stand still before the next holder starts, and are then killed" {
+    # The holder knows only one replica, which is then frozen. The worker has left the program's session.
+    start_ctl 1 lock --session-timeout 4 /l -- sh -c 'trap ": >\"$0\"" TERM; setsid "$@" & wait' "$T/term" "${BEATS[@]}" "$T/beats"
     launcher=$!
-    wait_for 5 test -s "$T/child"
+    wait_for 5 test -s "$T/beats"
+    worker=$(pgrep -P "$(program_of "$launcher")")
     kill -STOP "${PIDS[1]}"
-    quorumctl --server "$(servers 2)" lock -w 20 /l -- \
-        sh -c 'if kill -0 "$(cat "$0")" 2>/dev/null; then echo lives; else echo gone; fi' \
-        "$T/child" >"$T/next"
+    quorumctl --server "$(servers 2)" lock -w 20 /l -- date +%s%N >"$T/next"
+    kill -CONT "$worker" "${PIDS[1]}"
     ends_with 123 "$launcher"
-    kill -CONT "${PIDS[1]}"
-    [ "$(cat "$T/next")" = gone ]
+    is_gone "$worker"
+    [ "$(tail -n 1 "$T/beats")" -lt "$(cat "$T/next")" ]
+    [ ! -e "$T/term" ]
+}
+
+is_paused() { grep -q 'tracing stop' "/proc/$1/status"; }
+
+# bats test_tags=large
+@test "lock: an outage pauses the program, which then goes on or is ended by a signal" {
+    under lock --session-timeout 4 /l -- sh -c 'echo $$ >"$0"; until [ -e "$1" ]; do sleep 0.02; done; exit 7' "$T/in" "$T/end"
+    launcher=$!
+    hold "$T/other" lock --session-timeout 4 /other --
+    other=$!
+    wait_for 5 test -s "$T/in"
+    kill_replica 2
+    kill_replica 3
+    wait_for 20 is_paused "$(<"$T/in")"
+    wait_for 20 is_paused "$(<"$T/other")"
+    : >"$T/end"
+    kill "$other"
+    ends_with 123 "$other"
+    sleep 2 # duration: beyond the times of the keeper's and the launcher's kill
+    is_paused "$(<"$T/in")"
+    start_replica 2
+    ends_with 7 "$launcher"
 }
 
 @test "lock: if launcher and keeper are frozen, the fence rises, and the program is killed when they resume" {
@@ -482,11 +504,13 @@ start_wrapper()
     is_gone "$program"
 }
 
-@test "lock: without answers, the program gets TERM when the lease ends and KILL before the session expires" {
+@test "lock: without answers, a program that cannot be paused gets TERM when the lease ends and KILL before the session expires" {
     start_ctl 1 lock --session-timeout 8 /l -- bash -c \
         'trap ": >\"\$1\"" TERM; echo $$ >"$0"; exec 9<> <(:); while :; do read -r -t 1 -u 9; done' "$T/in" "$T/term"
     launcher=$!
     wait_for 5 test -s "$T/in"
+    in_background strace -o /dev/null -p "$(<"$T/in")"
+    wait_for 5 grep -q '^TracerPid:.[1-9]' "/proc/$(<"$T/in")/status"
     kill -STOP "${PIDS[1]}"
     quorumctl --server "$(servers 2)" lock -w 30 /l -- test -e "$T/term" -a ! -e "/proc/$(<"$T/in")"
     ends_with 123 "$launcher"
