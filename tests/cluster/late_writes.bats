@@ -20,9 +20,9 @@ late_changes_show()
     write_configs 1
     on_small_disk 192 1
     start_replicas
-    OPTIONS="-o timeo=2,session_timeout=60$1" mount_tree a
+    OPTIONS="-o soft,timeo=2,session_timeout=60$1" mount_tree a
     session=$(ctl 1 --json session ls | jq '.[0].id')
-    OPTIONS='-o hard,session_timeout=60' mount_tree b
+    OPTIONS='-o session_timeout=60' mount_tree b
     mkdir "$B"/{rm,mv,chmod,write,mkdir}
     echo old | tee "$B"/{rm,mv,chmod,write}/f
     [ -z "$1" ] || wait_for 20 grep -E '^mirror_zxid:? +[1-9]' "$A/.quorumfs/status"

@@ -71,7 +71,7 @@ hold()
 }
 
 @test "flock: a descriptor without a lock and a waiting request both survive a time without a leader" {
-    OPTIONS="-o session_timeout=2,timeo=1" mount_tree c 3
+    OPTIONS="-o soft,session_timeout=2,timeo=1" mount_tree c 3
     hold "$B/file"
     local holder=$! waiter until
     exec 9<>"$T/c/file"
@@ -174,7 +174,7 @@ PYTHON
 # bats file_tags=large
 
 @test "a killed program with many locks waits for a leader only once, and its writes precede the unlocks" {
-    OPTIONS="-o timeo=2,session_timeout=60" mount_tree c 1
+    OPTIONS="-o soft,timeo=2,session_timeout=60" mount_tree c 1
     mkdir "$A/many"
     wait_for 5 test -d "$T/c/many"
     start_python <<'PYTHON'
@@ -434,7 +434,7 @@ PYTHON
 }
 
 @test "unpublished writes made under a lock are refused after the lock was lost" {
-    OPTIONS="-o timeo=1" mount_tree c 1
+    OPTIONS="-o soft,timeo=1" mount_tree c 1
     echo old >"$B/file"
     wait_for 5 grep -q old "$T/c/file"
     start_python <<'PYTHON'

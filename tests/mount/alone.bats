@@ -18,7 +18,7 @@ has_recorded() { [ "$(recorded "$1")" -ge "$2" ]; }
     wait_for 10 has_recorded 1 "$(applied 1)"
     end_replicas
     start_replica 1
-    OPTIONS='-o timeo=3,retry=1' mount_tree a
+    OPTIONS='-o soft,timeo=3,retry=1' mount_tree a
     has "$A/conf" one
     has "$A/other" read
     wait_for 10 is_figure "$A" state "no leader"
@@ -61,7 +61,7 @@ has_recorded() { [ "$(recorded "$1")" -ge "$2" ]; }
 
 @test "a program that crashes without a majority is replaced, and no replica shows the mount an older state" {
     start_ensemble 3
-    OPTIONS='-o timeo=1' mount_tree a 1
+    OPTIONS='-o soft,timeo=1' mount_tree a 1
     wait_for 10 ctl 1 create /conf old
     catches_up 3 1
     wait_for 10 has_recorded 3 "$(applied 3)"

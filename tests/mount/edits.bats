@@ -13,7 +13,7 @@ reads_in_outage()
     needs_root
     start_ensemble 1
     mount_tree b
-    OPTIONS="-o timeo=5${2:+,$2}" mount_tree a
+    OPTIONS="-o soft,timeo=5${2:+,$2}" mount_tree a
     run_script edits.py "${PIDS[1]}" "$1"
 }
 

@@ -197,7 +197,7 @@ at_once()
 put() { sh -c 'echo "$1" >"$2"' sh "$@"; }
 
 @test "without a majority reads work at once and writes fail with EROFS, first after timeo and then at once" {
-    OPTIONS="-o timeo=3" mount_tree a 3 1 2
+    OPTIONS="-o soft,timeo=3" mount_tree a 3 1 2
     echo before >"$A/f"
     mkdir "$A/d"
     ls "$A"
@@ -230,7 +230,7 @@ put() { sh -c 'echo "$1" >"$2"' sh "$@"; }
     ctl 1 create --dir /d
     ctl 1 create --dir /unknown
     ctl 3 sync
-    OPTIONS="-o timeo=3" mount_tree a 3 1 2
+    OPTIONS="-o soft,timeo=3" mount_tree a 3 1 2
     echo before >"$A/d/f"
     ln -sf f "$A/d/link"
     run ! ls -l "$A/d/none"
@@ -255,7 +255,7 @@ put() { sh -c 'echo "$1" >"$2"' sh "$@"; }
 }
 
 @test "without a leader fsync and close of written data fail in time, and signals end the wait" {
-    OPTIONS="-o timeo=5" mount_tree a 3 1 2
+    OPTIONS="-o soft,timeo=5" mount_tree a 3 1 2
     exec 4<>"$A/f"
     echo before >&4 # A first write would wait for the leader.
     sync "$A/f"
@@ -295,7 +295,7 @@ PYTHON
     old=$(leader)
     follower=$((old % 3 + 1))
     other=$((follower % 3 + 1))
-    OPTIONS="-o timeo=1" mount_tree a "$follower"
+    OPTIONS="-o soft,timeo=1" mount_tree a "$follower"
     ls "$A"
     kill -STOP "${PIDS[old]}" "${PIDS[other]}"
     run ! mkdir "$A/late"

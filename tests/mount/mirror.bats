@@ -25,7 +25,7 @@ teardown()
 }
 
 # mount_mirror [OPTION,...]: mounts $B. SERVER replaces the replica's socket, and SUBTREE /etc.
-mount_mirror() { mount_with b -o "mirror=$T/copy,timeo=2${1:+,$1}" "${SERVER:-unix:$T/1/sock},${SUBTREE:-/etc}"; }
+mount_mirror() { mount_with b -o "mirror=$T/copy,soft,timeo=2${1:+,$1}" "${SERVER:-unix:$T/1/sock},${SUBTREE:-/etc}"; }
 
 unmount_mirror()
 {
@@ -552,7 +552,7 @@ PYTHON
     seq 3 | tee "${names[@]}" >/dev/null
     seq 500000 >long
     setfacl -m u:1234:r acl
-    mount_with b -o timeo=2 "unix:$T/1/sock,/etc"
+    mount_with b -o soft,timeo=2 "unix:$T/1/sock,/etc"
     as 1234 cat "${names[@]/#/$B/}" >/dev/null
     echo more | tee -a appended long acl >/dev/null
     seq 100 >rewritten

@@ -144,7 +144,7 @@ make_sites()
 
 @test "a host that has lost its replica shows nothing that it has only read ahead" {
     make_sites 1 1 20
-    OPTIONS="-o timeo=1" mount_tree b
+    OPTIONS="-o soft,timeo=1" mount_tree b
     cd "$B/tree/site0/part0"
     cat 0 1 2 3 >/dev/null # The first two can come with their lookups.
     wait_for 10 is_figure "$B" content_bytes 20000

@@ -403,7 +403,7 @@ PYTHON
     start_replica "$old"
     wait_for 10 leader
     umount "$A"
-    OPTIONS="-o timeo=2" mount_tree a
+    OPTIONS="-o soft,timeo=2" mount_tree a
     python <<'PYTHON'
 fd = begin("outage")
 signal_replicas("STOP")

@@ -9,7 +9,7 @@
 load ../lib/cases
 export CASES=stale_writes.py
 
-@test "a living writer loses nothing with a session, except an append in flight, which its next write reports" {
+@test "a writer without a lock loses nothing with a session, not even an append in flight" {
     play living_writers
 }
 

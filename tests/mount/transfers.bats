@@ -19,7 +19,7 @@ setup()
 }
 
 # mount_far TIMEO[,OPTION...]
-mount_far() { mount_with b -o "timeo=$1,session_timeout=60" "unix:$T/valve.sock"; }
+mount_far() { mount_with b -o "soft,timeo=$1,session_timeout=60" "unix:$T/valve.sock"; }
 
 # be_impatient [TIMEO]
 be_impatient()
