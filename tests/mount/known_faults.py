@@ -6,8 +6,7 @@ import os
 import signal
 import sys
 
-from mounts import A, B, exchange, fork, join, libc, read, sync, wait_until, write
-from paths import deaf, has_f, make_dirs, start_blocked
+from mounts import B, fork, write
 
 PAGE = mmap.PAGESIZE
 
@@ -35,36 +34,6 @@ def map_appended_bytes():
     codes = {exit_code(False) for _ in range(5)}  # On a busy machine, the publish can come first.
     assert -signal.SIGBUS not in codes, 'SIGBUS in bytes that this host has appended'
     assert codes == {0}
-
-
-def crash_while_waiting(server_of_a, server_of_b):
-    """A listing holds the lock of `live` without a request to B: its buffer is a page that the stopped A must supply."""
-    def list_into_page():
-        libc('getdents64', directory, ctypes.byref(ctypes.c_char.from_buffer(page)), PAGE)
-
-    make_dirs('live', 'next')
-    write(f'{A}/page', bytes(PAGE))
-    file = os.open(f'{A}/page', os.O_RDONLY)
-    page = mmap.mmap(file, PAGE, mmap.MAP_PRIVATE)
-    directory = os.open(f'{B}/live', os.O_RDONLY)
-    for _ in range(2):
-        os.listdir(f'{B}/live')
-    try:
-        with deaf():
-            exchange(f'{A}/live', f'{A}/next')
-            os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
-            os.kill(int(server_of_a), signal.SIGSTOP)
-            listing = fork(list_into_page)
-            wait_until(lambda: b') D' in read(f'/proc/{listing}/stat'))
-            result = start_blocked(os.unlink, f'{B}/live/f')
-        os.kill(int(server_of_b), signal.SIGKILL)
-        wait_until(lambda: not os.path.exists(f'/proc/{server_of_b}'))
-    finally:
-        os.kill(int(server_of_a), signal.SIGCONT)
-    join(listing)
-    assert result() == 0
-    sync(B)
-    assert has_f('live', 'next') == [False, True], 'the unlink reached the replaced directory'
 
 
 if __name__ == '__main__':

@@ -441,6 +441,10 @@ PYTHON
     scenario calls_span_reload "${HOLDERS[b]}" "${MOUNT_PIDS[b]}"
 }
 
+@test "a change that waits for a directory through a crash reaches no replaced one" {
+    scenario crash_while_waiting "${MOUNT_PIDS[a]}" "${MOUNT_PIDS[b]}"
+}
+
 @test "a reload refuses no path that has stayed the same" {
     scenario bind_after_reload "${HOLDERS[b]}" "${MOUNT_PIDS[b]}"
 }

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The helpers of paths.bats, and the scenarios that it runs as `paths.py NAME`. B is behind valve.py."""
 import contextlib
+import ctypes
 import errno
 import mmap
 import os
@@ -279,6 +280,37 @@ def condition_outlasts_other_write():
     write(f'{B}/f', 'theirs')
     os.write(is_written[1], b'.')
     join(child)
+
+
+def crash_while_waiting():
+    """A listing holds the lock of `live` without a request to B: its buffer is a page that the stopped A must supply."""
+    def list_into_page():
+        libc('getdents64', directory, ctypes.byref(ctypes.c_char.from_buffer(page)), mmap.PAGESIZE)
+
+    server_of_a, server_of_b = sys.argv[2:]
+    make_dirs('live', 'next')
+    write(f'{A}/page', bytes(mmap.PAGESIZE))
+    file = os.open(f'{A}/page', os.O_RDONLY)
+    page = mmap.mmap(file, mmap.PAGESIZE, mmap.MAP_PRIVATE)
+    directory = os.open(f'{B}/live', os.O_RDONLY)
+    for _ in range(2):
+        os.listdir(f'{B}/live')
+    try:
+        with deaf():
+            exchange(f'{A}/live', f'{A}/next')
+            os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
+            os.kill(int(server_of_a), signal.SIGSTOP)
+            listing = fork(list_into_page)
+            wait_until(lambda: b') D' in read(f'/proc/{listing}/stat'))
+            result = start_blocked(os.unlink, f'{B}/live/f')
+        os.kill(int(server_of_b), signal.SIGKILL)
+        wait_until(lambda: not os.path.exists(f'/proc/{server_of_b}'))
+    finally:
+        os.kill(int(server_of_a), signal.SIGCONT)
+    join(listing)
+    assert result() == 0
+    sync(B)
+    assert has_f('live', 'next') == [False, True], 'the unlink reached the replaced directory'
 
 
 if __name__ == '__main__':

@@ -10,8 +10,9 @@
 /* Saves the walks and the lent names. Call just before this process exits. Saves nothing if memory runs out. */
 void inherited_save(struct mount *mount);
 
-/* Restores them. Call when the inodes have their current attributes, and before the first request. */
-void inherited_adopt(struct mount *mount);
+/* Restores them. Call when the inodes have their current attributes, and before the first request. A crash saves nothing, so
+ * the name of each directory that the kernel knows then counts as outdated until it is looked up again. */
+void inherited_adopt(struct mount *mount, bool has_crashed);
 
 /* Like name_cache_find_node. Also finds an outdated name that the previous process has lent; its text is NULL. */
 const struct lent_name *inherited_or_lent(const struct mount *mount, uint64_t ino);
