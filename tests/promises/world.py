@@ -34,6 +34,13 @@ def write(path, data, mode='wb'):
         file.write(data)
 
 
+def write_and_sync(path, data):
+    """On a full disk, fsync fails where close would wait."""
+    with open(path, 'wb', 0) as file:
+        file.write(data)
+        os.fsync(file.fileno())
+
+
 def append(path, data):
     write(path, data, 'ab')
 
@@ -211,7 +218,7 @@ class World:
         free_bytes = self.most_free_bytes()
         with self.full_disk():
             wait_until(lambda: self.most_free_bytes() < free_bytes / 2, 'all replicas have measured their disks')
-            wait_until(lambda: error_of(write, probe, b'x') == errno.ENOSPC, 'the disks are full')
+            wait_until(lambda: error_of(write_and_sync, probe, b'x') == errno.ENOSPC, 'the disks are full')
             yield
 
     def start(self):
