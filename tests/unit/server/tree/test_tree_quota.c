@@ -76,6 +76,16 @@ TEST_F(bytes_above_the_limit_are_refused)
     expect_usage("/q", 2, 10);
 }
 
+TEST_F(accepted_bytes_may_fill_twice_the_quota)
+{
+    make_dir("/q");
+    assert_ok(set_quota("/q", 0, 4));
+    make_file("/q/f", "1234");
+    assert_ok(write_with("/q/f", .append = wire_text("5678"), .is_accepted = true));
+    assert_err(write_with("/q/f", .append = wire_text("9"), .is_accepted = true), ERR_QUOTA);
+    expect_usage("/q", 1, 8);
+}
+
 TEST_F(usage_above_a_new_limit_may_shrink_but_not_grow)
 {
     make_dir("/q");
