@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "fs/ctl/install/fetch.h"
+#include "fs/ctl/install/whole_files.h"
 
 /* The caller sets the fields up to is_pinned, and zeroes the rest. */
 struct checkout {
@@ -36,11 +36,13 @@ struct checkout {
     uint64_t listing;
     bool is_known; /* the state has known_listing, so nothing was written */
     struct fetch fetch;
-    uint64_t stamp;    /* a hash of the inode numbers, versions and times of all nodes */
-    int local_errno;   /* the cause of ERR_IO */
-    size_t nodes;      /* number of nodes so far */
-    uint64_t bytes;    /* their data */
-    bool has_lost_acl; /* an ACL could not be stored; a warning was printed on stderr */
+    struct whole_files whole;
+    bool has_open_file; /* the copy has an earlier version of a file, or leaves it out */
+    uint64_t stamp;     /* a hash of the inode numbers, versions and times of all nodes */
+    int local_errno;    /* the cause of ERR_IO */
+    size_t nodes;       /* number of nodes so far */
+    uint64_t bytes;     /* their data */
+    bool has_lost_acl;  /* an ACL could not be stored; a warning was printed on stderr */
 };
 
 /* Copies the node at `path`, a C string, as it was after the log entry `zxid`. If zxid is 0, copies the current state.
@@ -49,6 +51,7 @@ struct checkout {
  * Fails with:
  *   ERR_NO_NODE      if there is no such node;
  *   ERR_BAD_VERSION  if the current state changed during the copy (try again);
+ *   ERR_BUSY         if a file is open, and its earlier version is not on this host (whole_files.h);
  *   ERR_IO           if a local file could not be written (the error is printed on stderr);
  *   ERR_INVALID      if the node is a device, a FIFO or a socket;
  *   ERR_TOO_BIG      if a limit is exceeded;

@@ -13,6 +13,7 @@
 #include "common/base/limits.h"
 #include "fs/ctl/install/blocking.h"
 
+#define DATA_NAME   "data"
 #define QUEUE_BYTES (4u * MIB) /* downloads wait in memory until there are this many */
 
 /* One call of fetch_missing. */
@@ -53,9 +54,32 @@ static bool name_chunk(const struct fetch *fetch, const Wire__Attr *attr, size_t
 
 void fetch_begin(struct fetch *fetch, struct workdir *workdir)
 {
-    if (workdir_path(workdir, "data", fetch->dir)) {
+    if (workdir_path(workdir, DATA_NAME, fetch->dir)) {
         (void)mkdir(fetch->dir, S_IRWXU);
         fetch->needed = omap_new();
+    }
+}
+
+bool fetch_has_data(struct workdir *workdir)
+{
+    char dir[PATH_MAX];
+
+    return workdir_path(workdir, DATA_NAME, dir) && access(dir, F_OK) == 0;
+}
+
+static enum err note_needed(struct fetch *fetch, const char *name)
+{
+    return omap_put(fetch->needed, files_name(name), strlen(files_name(name)), "", 0);
+}
+
+void fetch_keep(struct fetch *fetch, const struct subtree_node *node)
+{
+    char name[PATH_MAX];
+
+    for (size_t i = 0;
+         fetch->needed != NULL && i < count_chunks(node) && name_chunk(fetch, &node->attr, i, name);
+         i++) {
+        (void)note_needed(fetch, name);
     }
 }
 
@@ -71,8 +95,8 @@ static bool find_missing(void *arg)
         for (size_t i = 0;
              err == ERR_OK && i < count_chunks(node) && name_chunk(fetch, &node->attr, i, name);
              i++) {
-            err = omap_put(fetch->needed, files_name(name), strlen(files_name(name)), "", 0);
-            if (err == ERR_OK && access(name, F_OK) != 0) {
+            err = note_needed(fetch, name);
+            if (err == ERR_OK && !node->attr.stays_open && access(name, F_OK) != 0) {
                 err = ARRAY_APPEND(&download->missing, (struct chunk){node, i});
             }
         }

@@ -17,7 +17,13 @@ struct fetch {
 /* All functions but fetch_missing block. */
 void fetch_begin(struct fetch *fetch, struct workdir *workdir);
 
-/* Downloads the data of the subtree that is not kept yet. Leaves the errors of single nodes to the caller. */
+/* True if an earlier copy has kept its data. */
+bool fetch_has_data(struct workdir *workdir);
+
+/* Makes fetch_end keep the data of this version, although the copy has not used it. */
+void fetch_keep(struct fetch *fetch, const struct subtree_node *node);
+
+/* Downloads the data of the subtree that is not kept yet, except for open files. Leaves the errors of single nodes to the caller. */
 enum err fetch_missing(struct fetch *fetch, struct subtree *subtree);
 
 /* Sets `out` to the data of a node. Returns false if it is not kept. */

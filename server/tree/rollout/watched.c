@@ -280,6 +280,13 @@ static void note_change(struct notes *notes, const struct tree_change *change)
     }
 }
 
+/* An agent installs a file that came in parts at its close. */
+static bool completes_file(const struct tree *tree, const struct tree_change *change)
+{
+    return tree->feature_level >= FEATURE_KEPT_WRITES && change->only_finished && change->closed &&
+           change->attr.data_bytes > 0;
+}
+
 void watched_note_changes(const struct apply *apply)
 {
     const struct tree_output *output = &apply->tree->output;
@@ -290,7 +297,8 @@ void watched_note_changes(const struct apply *apply)
     }
     for (size_t i = 0; i < output->change_count; i++) {
         const struct tree_change *change = &output->changes[i];
-        if (!change->only_times && !change->only_finished && !tree_change_is_count(change)) {
+        if ((!change->only_times && !change->only_finished && !tree_change_is_count(change)) ||
+            completes_file(apply->tree, change)) {
             note_change(&notes, change);
         }
     }
