@@ -2,8 +2,10 @@
 """parts.py CASE: the cases of parts.bats. They use the hosts of tests/promises."""
 import collections
 import contextlib
+import ctypes
 import errno
 import itertools
+import mmap
 import os
 import random
 import signal
@@ -17,6 +19,7 @@ from stale_writes import PATIENT, cut_host, lose_session, main, newest, sends, s
 from watchers import events_of
 from world import BIN, LIBC, PATIENCE, T, error_of, read, sync, wait_until, write
 
+SOFT = f'soft,{PATIENT}'  # A close on a full disk fails, which is a simple way to lose a write.
 TIMED = f'{PATIENT},publish_after=1'
 LETTERS = {0x2: 'M', 0x8: 'C', 0x100: 'N'}  # MODIFY, CLOSE_WRITE, and CREATE for a new file
 MARKS = itertools.count()
@@ -229,7 +232,7 @@ def late_close(world):
 
 
 def lost_end(world):
-    watchers, host = watch(world), world.host('writer', 1, f'{PATIENT},publish_after=2')
+    watchers, host = watch(world), world.host('writer', 1, f'{SOFT},publish_after=2')
     dropped, refused, retried = begin_watched(world, host, watchers, 'dropped', 'refused', 'retried')
     with full_disk(world):
         os.write(dropped, b'two')
@@ -252,6 +255,31 @@ def lost_end(world):
     dying.link.stall()
     dying.killer.communicate(b'\n')
     expect(watchers)
+
+
+def whole_files(world):
+    watchers, host = watch(world), world.host('writer', 1, PATIENT)
+    write(f'{host.root}/big', FIRST)
+    copied, refused = create(host, 'copied'), create(host, 'refused')
+    mapped = os.open(f'{host.root}/in/mapped', os.O_RDWR | os.O_CREAT)
+    expect(watchers, copied='N', refused='N', mapped='N')
+    with open(f'{host.root}/big') as big:
+        assert os.copy_file_range(big.fileno(), copied, len(FIRST)) == len(FIRST)
+    os.ftruncate(mapped, 4)
+    LIBC.mmap.restype = ctypes.c_void_p  # Python's own mapping would keep a copy of the descriptor.
+    pages = LIBC.mmap(None, ctypes.c_size_t(4), mmap.PROT_WRITE, mmap.MAP_SHARED, mapped, ctypes.c_long(0))
+    os.close(mapped)
+    with full_quota(world):
+        sync(host.root)
+        assert error_of(os.write, refused, b'two') == errno.EDQUOT
+    os.close(refused)
+    expect(watchers, copied='M', mapped='M')
+    os.write(copied, REST)
+    os.close(copied)
+    ctypes.memmove(pages, b'full', 4)
+    LIBC.munmap(ctypes.c_void_p(pages), ctypes.c_size_t(4))
+    expect(watchers, copied='MC', mapped='MC')
+    assert [newest(world, f'in/{name}') for name in ('copied', 'mapped')] == [FIRST + REST, b'full']
 
 
 def stop(world):
@@ -366,7 +394,7 @@ def lose_by_crash(_, host, files):
 
 def renames(world):
     os.mkdir(f'{world.near.root}/in')
-    host = world.host('writer', 1, PATIENT, is_remote=True)
+    host = world.host('writer', 1, SOFT, is_remote=True)
     os.chdir(f'{host.root}/in')
     takeovers = takeovers_of_kernel()
     losses = [lose_by_disk, lose_by_refusal] + [lose_by_crash] * (crash in takeovers)
@@ -523,7 +551,7 @@ def safe_forms(world):
     write(f'{T}/first', FIRST)
     write(f'{T}/commands/report', REPORT.encode())
     os.chmod(f'{T}/commands/report', 0o755)
-    hosts = [world.host(name, 1, options, is_remote=True) for name, options in (('untimed', PATIENT), ('timed', f'{PATIENT},publish_after=2'))]
+    hosts = [world.host(name, 1, options, is_remote=True) for name, options in (('untimed', SOFT), ('timed', f'{SOFT},publish_after=2'))]
     choices = random.Random(os.environ['SEED'])
     troubles = [by_quota, by_disk, by_session] + [by_crash] * (crash in takeovers_of_kernel())
     for trouble in choices.sample(troubles, len(troubles)):

@@ -30,13 +30,13 @@ scenario() { run_script publish_after.py "$@"; }
 }
 
 # bats test_tags=large
-@test "a reload does not wait for a daemon that has always written again, and keeps the option" {
+@test "a reload finds its moment beside a daemon that always writes again, and keeps the option" {
     umount "$A"
     OPTIONS='-o publish_after=3' mount_tree a
     scenario reload "${HOLDERS[a]}" "${MOUNT_PIDS[a]}"
 }
 
 # bats test_tags=large
-@test "without the option, the log names it after a minute, once for each change" {
-    scenario warnings
+@test "by default an open file is published after 30 s, and the log names a change that must wait" {
+    scenario default
 }

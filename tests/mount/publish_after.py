@@ -98,24 +98,23 @@ def reload(supervisor, server):
     os.close(state)
 
 
-def warnings():
-    for name in 'lock', 'pool', 'log':
+def default():
+    for name in 'lock', 'conditional', 'log':
         write(f'{B}/{name}', 'old')
-    os.open(f'{B}/lock', O_WRONLY | O_TRUNC)
-    pool, log = os.open(f'{B}/pool', O_WRONLY), os.open(f'{B}/log', O_WRONLY | O_TRUNC)
+    _, conditional, log = (os.open(f'{B}/{name}', O_WRONLY | O_TRUNC) for name in ('lock', 'conditional', 'log'))
+    require_version(conditional)
+    began = time.monotonic()
+    for fd in conditional, log:
+        os.write(fd, b'new')
 
     def warned():
-        os.pwrite(pool, b'n', 0)
-        os.pwrite(log, b'n', 0)
-        time.sleep(0.5)  # pace
         return [line for line in read(f'{T}/b.log').decode().splitlines() if 'event=replacement_open' in line]
 
-    wait_until(lambda: len(warned()) >= 2, seconds=90)
-    lines = warned()
-    assert len(lines) == 2 and '/pool ' in lines[0] and '/log ' in lines[1], lines
-    assert all('publish_after=SECONDS' in line for line in lines), lines
-    sync(A)
-    assert read(f'{A}/pool') == read(f'{A}/log') == b'old'
+    wait_until(lambda: read(f'{A}/log') == b'new', seconds=45)
+    assert time.monotonic() - began > 29
+    wait_until(warned, seconds=60)
+    assert len(warned()) == 1 and '/conditional ' in warned()[0], warned()
+    assert synced(A, 'lock') == synced(A, 'conditional') == b'old'
 
 
 if __name__ == '__main__':

@@ -289,7 +289,7 @@ static const struct mount_option table[] = {
     {"publish_after", take_seconds, VALUE(publish_after_ms), .min = 1, .max = DAY_S,
      .show = show_seconds,
      .help = "  publish_after=S        publish a file that stays open at most S seconds after\n"
-             "                         a write, even if it is half written (default: never)\n"},
+             "                         a write, even if it is half written (default 30)\n"},
     {"cache", take_cache, VALUE(cache_bytes), .preset = "cache=64M", .show = show_bytes,
      .help = "  cache=BYTES            memory for contents of closed files (default 64M)\n"},
     {"uid", take_id, VALUE(uid), GIVEN(show_uid),

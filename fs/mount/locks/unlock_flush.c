@@ -134,12 +134,14 @@ static bool stays_unpublished(const struct unlock_flush *flush, const struct pub
                                         is_of_others(publish, &flush->holder)));
 }
 
-/* Lets the unlock ask for the next change if that may be the holder's. Such a change must not be kept after a failure,
- * because it would be sent after the next holder's. A change of others may (fate.h). */
+/* Lets the unlock ask for the next change if that may be the holder's. After a failure, such a change must not
+ * replace the next holder's (fate.h). */
 static void ask_for_holder(const struct unlock_flush *flush, struct publish *publish)
 {
     struct change *change = publish->in_flight ? &publish->sent : &publish->pending;
-    change->is_asked = change->is_asked || !is_of_others(publish, &flush->holder);
+    if (!is_of_others(publish, &flush->holder)) {
+        change->is_asked = change->precedes_unlock = true;
+    }
     if (flush->is_for_name && !publish->in_flight && is_new_content(publish)) {
         parts_note_overdue(publish->inode); /* Only its close gives CLOSE_WRITE. */
     }

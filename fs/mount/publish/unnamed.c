@@ -138,7 +138,7 @@ void unnamed_refused(struct publish *publish)
         publish->sent = (struct change){0};
     } else if (patch_needs_base(&pending->patch) && publish_collapse(publish) != ERR_OK) {
         publish_note_loss(publish->mount, publish->inode, ERR_MEMORY, false /* is_reported */);
-        handle_changes_lost(publish->inode, ERR_MEMORY);
+        handle_changes_failed(publish->inode, ERR_MEMORY, true /* blocks */);
     } else {
         pending->patch.truncate_bytes = 0; /* The patch has all data, and the file has no other. */
     }

@@ -17,7 +17,7 @@ static enum err fail_conditional(struct handle *handle)
         /* If other writers have pending changes too, only mark this handle as having no changes. Its changes cannot be
          * taken out of the shared patch, so its truncation is still published with the other writers' changes. */
         bool has_other_writers = publish_has_other_writers(handle->inode, handle);
-        handle->lost = ERR_BAD_VERSION;
+        handle_block(handle, ERR_BAD_VERSION);
         handle->is_conditional = false;
         handle->unsent = has_other_writers ? UNSENT_NOTHING : handle->unsent;
     }
@@ -28,9 +28,9 @@ enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *h
 {
     uint32_t version = handle != NULL ? handle->version_wanted : 0;
     bool is_conditional = handle != NULL && handle->is_conditional;
-    if (handle != NULL && handle->lost != ERR_OK) {
+    if (handle != NULL && handle_blocking_error(handle) != ERR_OK) {
         (void)condition_take(mount, inode, handle, tid, true /* only_own */, &version);
-        return handle->lost;
+        return handle_blocking_error(handle);
     }
     switch (condition_take(mount, inode, handle, tid, is_conditional, &version)) {
     case CONDITION_UNKNOWN: /* The change may have had no condition, so this is a loss and no conflict. */
@@ -111,7 +111,7 @@ void writer_before_publish(struct mount *mount, struct handle *handle, pid_t tid
     uint32_t version = 0;
     bool has_changes = handle_has_changes(handle) && publish_is_pending(handle->inode);
     bool only_own = handle->is_conditional || !has_changes;
-    if (!has_changes && handle->lost == ERR_OK) {
+    if (!has_changes && handle_blocking_error(handle) == ERR_OK) {
         return;
     }
     switch (condition_take(mount, handle->inode, handle, tid, only_own, &version)) {

@@ -15,7 +15,7 @@
 #include "fs/mount/files/handle.h"
 
 /* Call immediately before thread `tid` changes the file through `handle`. If `handle` is NULL, the change is made by
- * path and is published at once. Fails with ERR_BAD_VERSION or `handle->lost`, in which case the change must be
+ * path and is published at once. Fails with ERR_BAD_VERSION or handle_blocking_error, in which case the change must be
  * refused. */
 enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *handle, pid_t tid);
 

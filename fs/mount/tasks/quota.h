@@ -2,6 +2,7 @@
  *
  * Checks that a quota has room for unpublished writes, so that write(2) itself fails with EDQUOT. Otherwise only
  * close(2) would fail, and shells ignore its errors. Nothing is reserved, so other writers might use the room first.
+ * The replicas then store the accepted bytes all the same, up to twice the quota (WriteOp.is_accepted).
  *
  * Only a replica knows the usage. The mount requests the usage when an unpublished write first makes the file longer,
  * and again before it refuses a write. In a tree without quotas it sends no such requests.

@@ -8,10 +8,10 @@
 #include "tests/lib/test.h"
 
 #define LIVES       .has_open_writers = true
-#define AGAIN       FATE_SEND_AGAIN, false, LATER_STAY
-#define KEEP        FATE_KEEP, false, LATER_STAY
-#define HERE        FATE_APPLY_HERE, false, LATER_STAY
-#define DROP(later) FATE_DROP, true, (later)
+#define AGAIN       FATE_SEND_AGAIN, LATER_STAY
+#define KEEP        FATE_KEEP, LATER_STAY
+#define HERE        FATE_APPLY_HERE, LATER_STAY
+#define DROP(later) FATE_DROP, (later)
 
 static const struct {
     const char *story;
@@ -29,6 +29,28 @@ static const struct {
     {"the writer has ended meanwhile",
      {.cause = ERR_DISK_LOW, .appends = true},
      {DROP(LATER_STAY)}},
+    {"a script has ended on a full disk",
+     {.cause = ERR_DISK_LOW, .is_asked = true, .may_wait = true},
+     {KEEP}},
+    {"so has a locked job",
+     {.cause = ERR_DISK_LOW, .is_asked = true, .may_wait = true, .is_fenced = true},
+     {DROP(LATER_STAY)}},
+    {"that job is still in its close",
+     {.cause = ERR_DISK_LOW,
+      .is_asked = true,
+      .may_wait = true,
+      .is_fenced = true,
+      .holds_writer = true},
+     {KEEP}},
+    {"twice the quota is full",
+     {.cause = ERR_QUOTA, .is_asked = true, .may_wait = true},
+     {DROP(LATER_STAY)}},
+    {"a late rewrite still has its writer",
+     {.cause = ERR_OVERTAKEN, .shape = SHAPE_REPLACES},
+     {AGAIN}},
+    {"its writer has gone",
+     {.cause = ERR_OVERTAKEN, .shape = SHAPE_REPLACES, .has_ended_writer = true},
+     {DROP(LATER_REFUSED)}},
     {"the permission is gone",
      {.cause = ERR_ACCESS, .shape = SHAPE_EXTENDS, LIVES},
      {DROP(LATER_DROPPED)}},
@@ -90,10 +112,8 @@ TEST(each_failure_of_the_table_has_its_fate)
     for (size_t i = 0; i < COUNT(table); i++) {
         const struct fate found = fate_decide(&table[i].facts);
         const struct fate *right = &table[i].fate;
-        if (found.action != right->action || found.tells_writers != right->tells_writers ||
-            found.later != right->later) {
-            fail_msg("%s: action %d, tells %d, later %d", table[i].story, found.action,
-                     found.tells_writers, found.later);
+        if (found.action != right->action || found.later != right->later) {
+            fail_msg("%s: action %d, later %d", table[i].story, found.action, found.later);
         }
     }
 }
@@ -101,7 +121,10 @@ TEST(each_failure_of_the_table_has_its_fate)
 static void check_invariants(const struct fate_facts *facts)
 {
     const struct fate fate = fate_decide(facts);
-    if (fate.action == FATE_KEEP) {
+    if (fate.action == FATE_KEEP && facts->cause == ERR_DISK_LOW && facts->may_wait &&
+        facts->is_asked) {
+        assert_true(facts->holds_writer || (!facts->is_fenced && !facts->is_guarded));
+    } else if (fate.action == FATE_KEEP && !(facts->cause == ERR_DISK_LOW && facts->may_wait)) {
         assert_true(facts->has_open_writers);
         assert_true(!facts->is_fenced || facts->cause != ERR_SESSION_EXPIRED);
         assert_true(facts->is_unsent || !facts->is_asked);
@@ -110,7 +133,6 @@ static void check_invariants(const struct fate_facts *facts)
     }
     assert_true(fate.action != FATE_SEND_AGAIN || facts->cause != ERR_SESSION_EXPIRED ||
                 (facts->has_crossed && !facts->is_fenced));
-    assert_true(fate.action != FATE_DROP || fate.tells_writers || facts->is_incomplete);
 }
 
 TEST(the_invariants_hold_for_every_error_and_all_facts_of_a_named_file)
@@ -118,7 +140,7 @@ TEST(the_invariants_hold_for_every_error_and_all_facts_of_a_named_file)
 #define CAUSE(name, number, errno_value, text) ERR_##name,
     static const enum err causes[] = {ERR_TABLE(CAUSE)};
     for (size_t i = 1; i < COUNT(causes); i++) {
-        for (unsigned bits = 0; bits < 1u << 12; bits++) {
+        for (unsigned bits = 0; bits < 1u << 14; bits++) {
             check_invariants(&(struct fate_facts){.cause = causes[i],
                                                   .shape = (enum fate_shape)(bits & 3u),
                                                   .is_unsent = causes[i] == ERR_SESSION_EXPIRED &&
@@ -131,7 +153,9 @@ TEST(the_invariants_hold_for_every_error_and_all_facts_of_a_named_file)
                                                   .is_asked = (bits & 256u) != 0,
                                                   .has_open_writers = (bits & 512u) != 0,
                                                   .is_fenced = (bits & 1024u) != 0,
-                                                  .has_crossed = (bits & 2048u) != 0});
+                                                  .has_crossed = (bits & 2048u) != 0,
+                                                  .may_wait = (bits & 4096u) != 0,
+                                                  .holds_writer = (bits & 8192u) != 0});
         }
     }
 }

@@ -1,0 +1,29 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# What becomes of a write that has succeeded, with default options (docs/reference/filesystem.md, "No room" and "A late rewrite").
+#
+# bats file_tags=large
+
+load ../lib/cases
+export CASES=accepted_writes.py
+
+@test "on a full disk a close waits for room, an exit leaves its data queued, and no removal waits" {
+    play full_disk
+}
+
+@test "a second redirection does not empty a file whose data waits for room" {
+    play second_writer
+}
+
+@test "a locked job's output waits for room only as long as its close" {
+    play locked_job
+}
+
+@test "a rewrite yields to another host once its close has stopped waiting, and not before" {
+    play late_rewrite
+}
+
+@test "the mount logs the loss of unpublished data if another host removes the file" {
+    play removal
+}
