@@ -318,7 +318,7 @@ has_writable() { [ "$(writable_mib "$1")" -ge "$2" ]; }
     write_configs 3
     on_small_disk 64 1 2 3
     start_replicas
-    mount_tree a 1 2 3
+    OPTIONS='-o soft' mount_tree a 1 2 3 # Otherwise the last close could wait for room.
     head -c 2M /dev/urandom >"$T/data"
     mkdir "$T/a/junk"
     promised=$(writable_mib "$T/a")

@@ -29,6 +29,7 @@ NEEDS_SMALL_DISK = True
 SCRIPTS_MAX = int(os.environ.get('DATA_SCRIPTS', 100))
 OLD, NEW = b'old and good\n', b'new ' * 1500 + b'end\n'
 OUTAGE_SECONDS = 14  # longer than a call waits without stop_jobs
+FULL_SECONDS = 6  # longer than an exit waits on the hasty host
 HASTY, PATIENT = 'session_timeout=8,timeo=4', 'stop_jobs,session_timeout=120'
 PHASES = 'start', 'open', 'write'
 PLAYS = itertools.count()
@@ -158,7 +159,7 @@ def fault_of(script, found, trouble):
         return 'has not outlasted the outage'
     if status != 0 or found == script.way.wanted:
         return None
-    if script.way.is_safe or script.phase != 'write':
+    if script.way.is_safe or script.phase != 'write' or trouble == 'full_disk':
         return 'exits with 0, and its data is lost'
     if f'{script.host.root}/{script.path}/f' not in losses_of(script.host):
         return 'has lost its data, and the log does not say so'
@@ -216,6 +217,8 @@ def play(world, path, random, trouble):
             begun.close()
             if trouble in OUTAGES:
                 time.sleep(OUTAGE_SECONDS)  # duration: the outage
+            elif trouble == 'full_disk':
+                time.sleep(FULL_SECONDS)  # duration: the closes wait for room
             else:
                 wait_until(lambda: all(script.has_met_trouble() for script in scripts), 'all scripts have met the trouble')
         for host in hosts:
