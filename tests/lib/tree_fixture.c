@@ -353,6 +353,37 @@ static uint64_t check_links(struct tree_fixture *fixture, const struct count *co
     return files;
 }
 
+/* Each saved answer belongs to a session that lives or has a record, and the sizes of the records add up. */
+static void check_answers(const struct tree_fixture *fixture)
+{
+    uint64_t total = 0;
+    uint64_t recorded = 0;
+    uint64_t counted = 0;
+    int64_t unqueued = 0;
+
+    for (const struct omap_entry *row = omap_seek(fixture->rows, "W", 1);
+         row != NULL && row->key[0] == 'W'; row = omap_next(fixture->rows, row)) {
+        uint64_t session = get_be64(row->key + 1);
+        if (session == 0 && row->key_len == 9) {
+            total = get_be64(row->value);
+        } else if (session == 0) {
+            unqueued--;
+        } else if (row->key_len == 9) {
+            unqueued++;
+            recorded += get_be64(row->value + row->value_len - 8);
+            counted += KIB;
+        } else if (omap_get(fixture->rows, row->key, 9) != NULL) {
+            counted += row->value_len;
+        } else {
+            assert_true(tree_session_get(fixture->tree, session, &(struct tree_session){.id = 0}));
+        }
+    }
+    assert_int_equal(unqueued, 0);
+    assert_int_equal(recorded, total);
+    assert_int_equal(counted, total);
+    assert_true(total <= KEPT_ANSWERS_BYTES_MAX);
+}
+
 void fixture_recount(struct tree_fixture *fixture)
 {
     struct count count = {.nodes = 0};
@@ -399,7 +430,7 @@ void fixture_recount(struct tree_fixture *fixture)
     assert_true(rows['b'] <= rows['B']);
     assert_int_equal(rows['S'], sessions.all);
     assert_int_equal(rows['O'], sessions.opened);
-    assert_true(rows['W'] <= sessions.all * SESSION_WINDOW);
+    check_answers(fixture);
     buffer_done(&count.inos);
     buffer_done(&count.linked);
     buffer_done(&count.sessions);

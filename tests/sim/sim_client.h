@@ -64,10 +64,18 @@ enum sim_write_kind {
     SIM_WRITE_CLOSE,   /* closes the session */
 };
 
+/* The numbers under which a write was sent in a session that has expired. */
+struct sim_first_try {
+    uint64_t session; /* 0: there is no such try */
+    uint64_t sequence;
+    uint8_t password[PASSWORD_BYTES];
+};
+
 struct sim_write {
     uint64_t sequence; /* 0: this slot is free */
     enum sim_write_kind kind;
     uint64_t value;
+    struct sim_first_try first_try;
     uint64_t
         partner; /* the sequence of the write that this one cancels, or that cancels it; 0: none */
     /* For lock operations, whose `value` is the end of the lock's range or a ticket. */

@@ -60,6 +60,11 @@ void sim_load_send(struct sim_client *client, const struct sim_write *write, Wir
              .body_case = WIRE__REQUEST__BODY_OP, .op = op);
     request->identity = write->kind == SIM_WRITE_OUTSIDE ? WIRE(Identity, identity, .trusted = true)
                                                          : NULL; /* see sim_key_use */
+    Wire__FirstTry *first_try =
+        WIRE(FirstTry, first_try, .session = write->first_try.session,
+             .sequence = write->first_try.sequence,
+             .password = wire_bytes(write->first_try.password, PASSWORD_BYTES));
+    request->first_try = first_try->session != 0 ? first_try : NULL;
     sim_serve_post(client->conn, TO_REPLICA(REQUEST, request, request));
 }
 

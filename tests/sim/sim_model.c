@@ -33,7 +33,7 @@ struct outcome {
     struct raft_entry *entry;
     uint64_t hash; /* hash of the entry; 0: no replica has applied it */
     bool command;
-    uint64_t session;
+    uint64_t session; /* these two are those of the command's first try */
     uint64_t sequence;
     enum err err;
     uint64_t first; /* for a repeated command: the index of its first entry */
@@ -187,6 +187,7 @@ static enum err session_close(struct sim *sim, uint64_t index, const Wire__Sessi
     }
     check_lease(sim, op->session);
     session->closed_us = sim->now_us;
+    session->keeps_answers = !op->by_client;
     parts_drop(model, session->id, 0);
     sim_locks_drop(model->locks, index, session->id);
     nodes_drop(model, session->id);
@@ -525,6 +526,27 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
     sim_failed(sim, "an operation that no client has asked for", index, op->body_case);
 }
 
+/* Applies a command that is new in its session, and was first sent in an earlier one. */
+static enum err apply_repeated(struct sim *sim, uint64_t index, const Wire__Command *command,
+                               struct outcome *outcome)
+{
+    struct sim_model *model = sim->model;
+    const Wire__FirstTry *first = command->first_try;
+    const struct model_session *session = sim_sessions_find(&model->sessions, first->session);
+    if (session == NULL || !session->keeps_answers ||
+        memcmp(session->password, first->password.data, PASSWORD_BYTES) != 0) {
+        return ERR_ANSWER_LOST;
+    }
+    const uint8_t *kept = answer_find(model, first->session, first->sequence);
+    if (kept != NULL && get_be64(kept) == first->sequence) {
+        outcome->first = get_be64(kept + 8);
+        answer_keep(model, command->session, command->sequence, outcome->first);
+        return model->outcomes[outcome->first].err;
+    }
+    answer_keep(model, first->session, first->sequence, index);
+    return apply_op(sim, index, command, outcome);
+}
+
 static enum err apply_once(struct sim *sim, uint64_t index, const Wire__Command *command,
                            struct outcome *outcome)
 {
@@ -548,6 +570,9 @@ static enum err apply_once(struct sim *sim, uint64_t index, const Wire__Command 
         return model->outcomes[outcome->first].err;
     }
     answer_keep(model, command->session, command->sequence, index);
+    if (command->first_try != NULL) {
+        return apply_repeated(sim, index, command, outcome);
+    }
     return apply_op(sim, index, command, outcome);
 }
 
@@ -561,8 +586,9 @@ static void apply(struct sim *sim, struct raft_entry *entry)
         CHECK(wire_unpack(&wire__command__descriptor, entry->data, entry->len, &message) == ERR_OK);
         const Wire__Command *command = (const Wire__Command *)message;
         outcome.command = true;
-        outcome.session = command->session;
-        outcome.sequence = command->sequence;
+        const Wire__FirstTry *first = command->first_try;
+        outcome.session = first != NULL ? first->session : command->session;
+        outcome.sequence = first != NULL ? first->sequence : command->sequence;
         outcome.err = command->sequence == 0 ? apply_op(sim, entry->index, command, &outcome)
                                              : apply_once(sim, entry->index, command, &outcome);
         bool is_in_vain = outcome.err != ERR_OK && outcome.err != ERR_CANCELED &&
@@ -633,14 +659,16 @@ uint64_t sim_model_missing(const struct sim *sim, const struct sim_durable *dura
 void sim_model_check_write(struct sim_client *client, const struct sim_write *write,
                            const Wire__Answer *answer)
 {
-    uint64_t sequence = write->sequence;
+    bool is_repeated = write->first_try.session != 0;
+    uint64_t session = is_repeated ? write->first_try.session : client->session;
+    uint64_t sequence = is_repeated ? write->first_try.sequence : write->sequence;
     struct sim *sim = client->sim;
     struct sim_model *model = sim->model;
     if (answer->zxid == 0 || answer->zxid > model->count) {
         sim_failed(sim, "an answer from the future", client->id, answer->zxid);
     }
     const struct outcome *outcome = &model->outcomes[answer->zxid];
-    if (outcome->session != client->session ||
+    if (outcome->session != session ||
         (outcome->sequence != sequence && outcome->sequence != write->partner) ||
         outcome->err != err_from_number(answer->err) || outcome->first != answer->zxid) {
         sim_failed(sim, "a write was answered wrongly", answer->zxid, sequence);

@@ -68,6 +68,7 @@ struct model_session {
     uint64_t id;
     uint64_t epoch;
     bool is_imported;
+    bool keeps_answers; /* it has expired */
     uint8_t opened_by[16];
     uint8_t nonce[16];
     uint8_t password[PASSWORD_BYTES];

@@ -121,6 +121,22 @@ static void offer(struct sim *sim, void *arg)
     }
 }
 
+/* PLANT_SNAPSHOT_LACKS_KEPT: removes each saved answer whose session has no row. */
+static void drop_kept_answers(struct omap *rows)
+{
+    const struct omap_entry *entry = omap_seek(rows, "W", 1);
+    while (entry != NULL && entry->key[0] == 'W') {
+        const struct omap_entry *next = omap_next(rows, entry);
+        uint8_t session[9] = {'S'};
+        memcpy(session + 1, entry->key + 1, 8);
+        if (entry->key_len == sizeof session + 2 &&
+            omap_get(rows, session, sizeof session) == NULL) {
+            omap_remove(rows, entry->key, entry->key_len);
+        }
+        entry = next;
+    }
+}
+
 void sim_snapshot_wanted(void *context, uint64_t to)
 {
     struct sim_node *from = context;
@@ -139,6 +155,9 @@ void sim_snapshot_wanted(void *context, uint64_t to)
                               .to_life = sim->node[to - 1].life,
                               .index = replica_applied(from->replica, &term)};
     sim_store_copy(&giving->rows, from->rows);
+    if (sim->plant == PLANT_SNAPSHOT_LACKS_KEPT) {
+        drop_kept_answers(giving->rows);
+    }
     giving->bits = from->bits;
     giving->bytes = from->bits.is_found ? 0 : sim_space_checkpoint(from);
     giving->index -= sim_store_tear(from, giving->rows);

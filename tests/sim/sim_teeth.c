@@ -152,6 +152,10 @@ static const struct tooth teeth[PLANT_COUNT] = {
     [PLANT_PARKED_AGES] = {"parked-ages", "an imported session ages before its client can come"},
     [PLANT_PENDING_ATTACHES] = {"pending-attaches", "a client resumes its session in half a copy"},
     [PLANT_IMPORTED_UNTIMED] = {"imported-untimed", "a replica does not time imported sessions"},
+    [PLANT_FIRST_TRY_IGNORED] = {"first-try-ignored", "a new session applies a command again"},
+    [PLANT_SECOND_TRY_NOT_KEPT] = {"second-try-not-kept", "a third session does so"},
+    [PLANT_SNAPSHOT_LACKS_KEPT] = {"snapshot-lacks-kept",
+                                   "a snapshot lacks the answers of expired sessions"},
 };
 
 /* ---- one seed ---- */

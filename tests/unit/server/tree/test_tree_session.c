@@ -229,7 +229,8 @@ TEST_F(saved_answers_never_need_more_rows_than_the_window)
         assert_ok(append_as(i + 1, "/"));
     }
     assert_int_equal(omap_count(tested->rows), before + SESSION_WINDOW);
-    assert_ok(close_session(tested->session));
+    Wire__Op *close = REQUEST_SESSION_CLOSE(tested->session, .epoch = 1, .by_client = true)->op;
+    assert_ok(fixture_apply_command(tested, WIRE(Command, command, .op = close)));
     assert_true(omap_count(tested->rows) < before);
 }
 
