@@ -137,8 +137,9 @@ $(BUILD)/obj/planted/%.o: %.c $(BUILD)/flags | $(WIRE).h
 $(BUILD)/tests/fleet/fleet: $(call objects,$(SOURCES_fleet:%=planted/%)) $(LIBS_all)
 	$(call link,$(LIBS_test))
 
-# The planted object replaces that of the archive.
-$(FORGETFUL_MOUNT): $(call objects,$(addprefix planted/,fs/mount/nodes/name_cache.c tests/promises/forgetful_mount.c) fs/mount/main.c) \
+# The planted objects replace those of the archives.
+SOURCES_forgetful := fs/client/call.c fs/mount/locks/fence.c fs/mount/nodes/name_cache.c tests/promises/forgetful_mount.c
+$(FORGETFUL_MOUNT): $(call objects,$(SOURCES_forgetful:%=planted/%) fs/mount/main.c) \
 	$(BUILD)/version.o $(LIB_mount) $(LIB_fsclient) $(LIB_net) $(LIB_common)
 	$(call link,$(LIBS_fuse) $(LIBS_fs) $(LIBS_common))
 

@@ -31,6 +31,10 @@ class Link:
         """Holds up all bytes until `heal`."""
         self.order('stall')
 
+    def deafen(self):
+        """Holds up only the bytes from the replicas until `heal`."""
+        self.order('deafen')
+
     def break_connections(self):
         """Closes all connections, and drops the bytes that are under way."""
         self.order('break_connections')
@@ -43,16 +47,19 @@ class Carrier:
     """The link, as its own process sees it."""
 
     def __init__(self):
-        self.seconds = 0
-        self.is_open = threading.Event()
-        self.is_open.set()
+        self.to_replica, self.from_replica = threading.Event(), threading.Event()
+        self.heal()
         self.connections, self.lock = weakref.WeakSet(), threading.Lock()
 
     def delay(self, seconds):
         self.seconds = seconds
 
     def stall(self):
-        self.is_open.clear()
+        self.to_replica.clear()
+        self.from_replica.clear()
+
+    def deafen(self):
+        self.from_replica.clear()
 
     def break_connections(self):
         with self.lock:
@@ -61,14 +68,15 @@ class Carrier:
 
     def heal(self):
         self.seconds = 0
-        self.is_open.set()
+        self.to_replica.set()
+        self.from_replica.set()
 
     def gate(self, connection, piece):
         with self.lock:
             self.connections.add(connection)
         if (rest := piece.arrived + self.seconds - time.monotonic()) > 0:
             time.sleep(rest)  # duration: the delay of the link
-        self.is_open.wait()
+        (self.from_replica if piece.is_from_replica else self.to_replica).wait()
 
 
 def carry(listeners, orders, at_start):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Without a majority, reads continue, and writes fail with EROFS until the majority is back."""
+"""Without a majority, reads continue. With `soft`, writes fail with EROFS until the majority is back."""
 import errno
 import mmap
 import os
@@ -36,7 +36,7 @@ class Service(Program):
 
 
 def majority_is_lost(world, path, random):
-    hasty = world.host('hasty', 1, 'timeo=2,session_timeout=60')
+    hasty = world.host('hasty', 1, 'soft,timeo=2')
     sync(hasty.root)
     for replica in random.sample(world.replicas, 2):
         replica.end()

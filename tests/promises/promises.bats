@@ -21,7 +21,7 @@ keeps_promises()
     write_configs 3
     chmod 755 "$T"
     # The test unmounts these itself, unless it is killed.
-    MOUNTS+=(near far container user cut hasty mirrored crashing first second blind healthy w{0..3})
+    MOUNTS+=(near far container user cut kept hasty mirrored crashing first second blind healthy w{0..3})
     # Mounts send signals, so the test has a pid namespace of its own. The inner shell collects its orphans.
     # shellcheck disable=SC2016,SC2086 # to be expanded by that shell; words are wanted
     T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../lib unshare --pid --fork --mount-proc --kill-child sh -c '"$@"; exit' sh \
@@ -32,6 +32,16 @@ play()
 {
     keeps_promises || { cat "$T/result"; false; }
     sed 's/^/# /' "$T/result" >&3
+}
+
+# finds_plant NAME TEXT: with this bug of forgetful_mount.c in all mounts, the run fails, and says TEXT.
+finds_plant()
+{
+    mkdir "$T/bin"
+    ln -s "$QUORUMFS_BIN"/quorum{d,ctl} "$T/bin"
+    ln -s "$QUORUMFS_TESTS/promises/forgetful_mount" "$T/bin/quorumfs"
+    PLANT=$1 QUORUMFS_BIN=$T/bin keeps_promises && return 1
+    grep "$2" "$T/result" || { cat "$T/result" && false; }
 }
 
 @test "programs get the promises of the README while links, replicas and mounts fail" {
@@ -60,11 +70,22 @@ play()
 
 # bats test_tags=large
 @test "a mount that forgets to recall a missing name breaks them" {
-    mkdir "$T/bin"
-    ln -s "$QUORUMFS_BIN"/quorum{d,ctl} "$T/bin"
-    ln -s "$QUORUMFS_TESTS/promises/forgetful_mount" "$T/bin/quorumfs"
-    QUORUMFS_BIN=$T/bin QUORUMFS_NAME_CACHE=eager SUBJECTS=missing PROMISE_SECONDS=120 keeps_promises && false
-    grep 'is still missing after' "$T/result"
+    QUORUMFS_NAME_CACHE=eager SUBJECTS=missing PROMISE_SECONDS=120 finds_plant missing-name 'is still missing after'
+}
+
+# bats test_tags=large
+@test "each write is stored exactly once and none passes a lost lock, in each kind of outage and cut" {
+    SUBJECTS=kept KEPT_TROUBLES=all PROMISE_SECONDS=1 play
+}
+
+# bats test_tags=large
+@test "a mount that repeats a change as a new one breaks them" {
+    SUBJECTS=kept PROMISE_SECONDS=1 finds_plant first-try 'is not stored exactly once'
+}
+
+# bats test_tags=large
+@test "a mount that keeps the changes of a lock's holder breaks them" {
+    SUBJECTS=kept PROMISE_SECONDS=1 finds_plant fence 'has passed a lost lock'
 }
 
 # bats test_tags=large

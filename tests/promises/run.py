@@ -44,6 +44,7 @@ SUBJECTS = [
     'jobs',
     'once',
     'outage',
+    'kept',
     'mirror',
 ] + ['open_files'] * bool(PUBLISH_AFTER)
 ROUND_SECONDS = 4 + int(PUBLISH_AFTER or 0)
