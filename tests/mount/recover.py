@@ -69,6 +69,11 @@ unnamed = os.open('.', O_TMPFILE | O_RDWR | O_APPEND, 0o600)
 os.write(unnamed, b'never named')
 restart()
 
+# The lost lock is a fence until its descriptor is closed.
+fails(EIO, os.write, writer, b' under the lock')
+fails(EIO, os.write, locked, b'x')
+fails(EIO, os.close, locked)
+
 # Files that lost nothing keep working, by path and by descriptor.
 assert os.getcwd() == f'{A}/d' and 'read' in os.listdir('.')
 assert os.read(reader, 4) == b'two'
@@ -97,7 +102,6 @@ fails(EIO, os.write, half, b'the rest')
 fails(EIO, os.close, half)
 assert read('half') == b''
 assert figure(A, 'lost_closes') == 1
-fails(EIO, os.write, locked, b'x')
 other = os.open('.', O_TMPFILE | O_RDWR, 0o600)
 os.write(other, b'of another program')
 fails(EIO, os.pread, unnamed, 10, 0)
@@ -107,7 +111,6 @@ assert os.pread(other, 100, 0) == b'of another program'
 os.close(other)
 fails(EIO, os.read, status, 10)
 os.close(status)
-fails(EIO, os.close, locked)
 
 # The open descriptor still reads its old version.
 write(f'{B}/d/read', 'three')

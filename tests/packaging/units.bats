@@ -74,25 +74,21 @@ quorumfs --file /etc/quorumfs/mounts/q 2>&1 | grep 'add a line SERVERS='
 SCRIPT
 }
 
-@test "with the guide's lines, a daemon that exits on a failed write returns after an outage, and without them it stays down" {
-    load ../lib/blocks
-    { printf 'lines=%q\n' "$(block_text daemon-outlasts-outage)" && cat; } <<'SCRIPT' | with_a_replica
+@test "a daemon that exits on a failed write goes through an outage in a plain unit" {
+    with_a_replica <<'SCRIPT'
 printf 'SERVERS=%s\nMOUNTPOINT=/mnt/q\nOPTIONS=timeo=1\n' "$SOCKET" >/etc/quorumfs/mounts/q
-for name in plain guided; do
-    printf '%s\n' '[Unit]' RequiresMountsFor=/mnt/q StartLimitIntervalSec=100 '[Service]' Restart=on-failure \
-        'ExecStart=sh -ec "while :; do touch /mnt/q/%N; sleep 0.2; done"' >/etc/systemd/system/$name.service # pace
-done
-echo "$lines" >>/etc/systemd/system/guided.service
+printf '%s\n' '[Unit]' RequiresMountsFor=/mnt/q '[Service]' \
+    'ExecStart=sh -ec "while :; do touch /mnt/q/plain; sleep 0.2; done"' >/etc/systemd/system/plain.service # pace
 systemctl daemon-reload
-systemctl start plain guided
-await ls /mnt/q/plain /mnt/q/guided
+systemctl start plain
+await ls /mnt/q/plain
 systemctl stop quorumd
-await systemctl is-failed plain
-await sh -c '[ "$(systemctl show -P NRestarts guided)" -gt 5 ]'
+await sh -c 'systemctl status quorumfs@q | grep Outage:'
+systemctl is-active plain
 systemctl start quorumd
-quorumctl rm /guided
-await quorumctl stat /guided
-systemctl is-failed plain
+await quorumctl rm /plain
+await quorumctl stat /plain
+systemctl is-active plain
 SCRIPT
 }
 

@@ -255,7 +255,7 @@ static void fence_handle(struct mount *mount, struct handle *handle)
 {
     if (handle_may_change(handle->flags)) {
         bool is_covered = has_covered_user(mount, handle);
-        if (is_covered) {
+        if (is_covered || is_dropped(mount, handle->opener.tgid)) {
             publish_fence(handle);
         }
         handle->has_stale_pages =

@@ -155,12 +155,13 @@ TEST_F(a_file_lives_on_if_no_program_was_told_of_its_lock)
     expect_events("lock; fcntl -> ETIMEDOUT; lock; fcntl -> EAGAIN; unlock");
 }
 
-TEST_F(a_lost_session_does_not_affect_files_without_locks)
+TEST_F(a_lost_session_does_not_affect_the_files_of_processes_without_locks)
 {
-    struct handle *other = file_open(O_RDWR, getpid());
+    struct handle *other = file_open(O_RDWR, getppid());
     locks_take_flock();
     locks_queue();
-    locks_write(other);
+    file_write(0, "x");
+    handle_note_write(other, getppid());
     env.status.session = 0;
     env.status.lease_valid = false;
     lease_session_lost(mount);
@@ -447,6 +448,7 @@ TEST_F(the_write_of_a_closed_file_is_not_sent_in_the_next_session)
     assert_true(publish_now(file, NULL));
     expect_events("lock flock; flock -> OK; write 0:x fence=90");
     locks_write(closed);
+    publish_note_ended_writer(file, closed);
     owner_release_handle(closed); /* The unlock waits for both writes. */
     handle_close(mount, closed);
     lose_session();

@@ -81,6 +81,7 @@ TEST_F(an_unlock_that_finds_the_client_full_is_sent_later)
 
 TEST_F(no_program_waits_for_an_unlock_without_a_leader)
 {
+    env.options.hard = false;
     locks_take_lock();
     lose_leader();
     locks_unlock();
@@ -261,6 +262,7 @@ TEST_F(a_close_reports_writes_that_were_lost_before_its_own_publish)
 
 TEST_F(a_close_does_not_wait_for_publishes_of_others_without_a_leader)
 {
+    env.options.hard = false;
     locks_take_lock();
     locks_write(locker);
     lose_leader();
