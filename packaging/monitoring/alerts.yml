@@ -162,7 +162,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The mount {{ $labels.mountpoint }} of {{ $labels.instance }} cannot reach a replica that has a leader
-          description: Programs can read cached data; writes fail with EROFS.
+          description: Programs can read cached data; writes wait.
       - alert: QuorumfsMirrorFailing
         expr: quorumfs_mount_mirror_failing == 1 or (quorumfs_mount_mirror_age_seconds > 600 and quorumfs_mount_connected == 1)
         for: 5m
