@@ -17,6 +17,7 @@
 #include "server/tree/nodes/history_rows.h"
 #include "server/tree/nodes/link.h"
 #include "server/tree/nodes/place.h"
+#include "server/tree/nodes/recent_names.h"
 #include "server/tree/ops/scrub_mark.h"
 #include "server/tree/removal_hook.h"
 #include "server/tree/tree_memory.h"
@@ -90,6 +91,7 @@ struct tree {
     struct link_memory links;
     struct zk_quota_memory zk_quota_memory;
     struct path_cache path_cache;
+    struct recent_names recent_names;
     struct key_scope scope;
     bool is_refused_by_mode; /* the result of tree_refused_by_mode */
     uint64_t refused_by;
