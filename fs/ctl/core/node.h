@@ -70,6 +70,9 @@ enum err list_read(struct ctl *ctl, Wire__Address *at, struct list *list);
 void list_sort(struct list *list); /* by name */
 void list_done(struct list *list);
 
+/* Returns the rough size of a page of the directory's listing, for pipeline_add. */
+size_t list_page_bytes(const Wire__Attr *dir);
+
 /* Returns the cookie after which the next page of a listing begins, or 0 if this page provides none. */
 uint64_t list_next_cookie(const Wire__Answer *page);
 

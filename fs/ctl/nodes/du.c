@@ -2,124 +2,200 @@
  *
  * quorumctl du: adds up the nodes and the data below a directory.
  *
- * Directories are listed one after another, so the sums are not those of one moment, unless --at names one.
+ * Directories are listed in rounds, so the sums are not those of one moment, unless --at names one.
  */
+#include <string.h>
+
 #include "common/base/limits.h"
 #include "common/base/text.h"
+#include "common/node/path.h"
+#include "fs/ctl/core/descent.h"
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/node.h"
+#include "fs/ctl/core/subtree.h"
 
+/* A node that may get a line. Deeper nodes count for the nearest of these. */
 struct usage {
-    uint64_t nodes; /* below a node */
-    uint64_t bytes; /* of a node and those below it */
+    char *path;    /* owned */
+    size_t parent; /* its index is smaller; unused for the top */
+    uint64_t depth;
+    bool is_dir;
+    uint64_t nodes; /* below the node */
+    uint64_t bytes; /* of the node and those below it */
 };
 
 struct walk {
-    struct ctl *ctl; /* ctl->path is the path of the current node */
-    uint64_t zxid;
+    struct descent
+        descent; /* the tag of a directory is the index of the usage that it counts for */
     uint64_t depth_shown;
-    json_t *rows;       /* with --json */
+    ARRAY(struct usage) usages;
     bool is_incomplete; /* a directory could not be listed */
 };
 
-static void print_usage(const struct walk *walk, struct usage usage)
+static bool has_listing(const Wire__Attr *attr)
 {
-    const struct ctl *ctl = walk->ctl;
-
-    if (ctl->json) {
-        (void)json_array_append_new(walk->rows,
-                                    OBJECT(FIELD("path", ctl->path), FIELD("nodes", usage.nodes),
-                                           FIELD("bytes", usage.bytes)));
-        return;
-    }
-    if (ctl->given['b'] || usage.bytes < KIB) {
-        (void)printf("%8" PRIu64 " B", usage.bytes);
-    } else {
-        (void)printf("%10s", text_of_bytes(usage.bytes).text);
-    }
-    (void)printf(" %9" PRIu64 "  %s\n", usage.nodes, ESCAPED(ctl->path));
+    return attr->children != 0 || attr->kind == WIRE__KIND__KIND_DIR;
 }
 
-/* Lists the current node, sorted. The list stays empty if the node is gone or cannot be listed; only an error that
- * would repeat for all other nodes is returned. */
-static enum err list_children(struct walk *walk, struct list *list)
+static enum err add_usage(struct walk *walk, const char *path, const Wire__Attr *attr,
+                          size_t parent, uint64_t depth)
 {
-    struct ctl *ctl = walk->ctl;
-    enum err err = list_read(ctl, AT_PAST(ctl->path.data, ctl->path.len, walk->zxid), list);
+    const struct usage usage = {.path = strdup(path),
+                                .parent = parent,
+                                .depth = depth,
+                                .is_dir = attr->kind == WIRE__KIND__KIND_DIR,
+                                .bytes = attr->data_bytes};
 
-    if (err == ERR_OK) {
-        list_sort(list);
-        return ERR_OK;
+    if (usage.path == NULL || ARRAY_APPEND(&walk->usages, usage) != ERR_OK) {
+        free(usage.path);
+        return ERR_MEMORY;
     }
-    list->count = 0;
-    if (err == ERR_ACCESS || err == ERR_NAME_TOO_LONG) {
-        message_print(LOG_LEVEL_WARN, ctl_target(ctl), "not counted: %s (%s)", err_text(err),
-                      err_name(err));
-        walk->is_incomplete = true;
-        return ERR_OK;
-    }
-    return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
+    return has_listing(attr) ? descent_add(&walk->descent, path, attr, walk->usages.count - 1)
+                             : ERR_OK;
 }
 
-/* Adds the usage of the current node to *sum. The recursion ends where a path is too long to be listed. */
-static enum err count(struct walk *walk, const Wire__Attr *attr, unsigned depth, struct usage *sum)
+static enum err count_entry(struct walk *walk, const struct descent_page *page,
+                            const Wire__Entry *entry, struct buffer *path)
 {
-    struct buffer *path = &walk->ctl->path;
-    size_t len = path->len;
-    struct usage usage = {.bytes = attr->data_bytes};
-    struct list list = {0};
+    struct usage *usage = &walk->usages.items[page->tag];
+
+    usage->is_dir = true;
+    usage->nodes++;
+    if (!has_listing(entry->attr)) {
+        usage->bytes += entry->attr->data_bytes;
+        return ERR_OK;
+    }
+    enum err err = descent_path(page, entry, path);
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (usage->depth < walk->depth_shown) {
+        return add_usage(walk, (const char *)path->data, entry->attr, page->tag, usage->depth + 1);
+    }
+    usage->bytes += entry->attr->data_bytes;
+    return descent_add(&walk->descent, (const char *)path->data, entry->attr, page->tag);
+}
+
+/* A directory that is gone counts as empty. The descent ends where a path is too long to be listed. */
+static enum err count_page(struct walk *walk, const struct descent_page *page)
+{
+    struct buffer path = {0};
     enum err err = ERR_OK;
 
-    if (attr->children != 0 || attr->kind == WIRE__KIND__KIND_DIR) {
-        err = list_children(walk, &list);
+    if (page->err == ERR_ACCESS || page->err == ERR_NAME_TOO_LONG) {
+        message_print(LOG_LEVEL_WARN, page->path, "not counted: %s (%s)", err_text(page->err),
+                      err_name(page->err));
+        walk->is_incomplete = true;
     }
-    for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
-        const Wire__Entry *child = list.entries[i];
-        err = buffer_printf(path, "%s%.*s", len == 1 ? "" : "/", (int)child->name.len,
-                            (const char *)child->name.data);
-        if (err == ERR_OK) {
-            err = count(walk, child->attr, depth + 1, &usage);
-        }
-        path->len = len;
-        usage.nodes++;
+    for (size_t i = 0; err == ERR_OK && page->answer != NULL && i < page->answer->n_entries; i++) {
+        err = count_entry(walk, page, page->answer->entries[i], &path);
     }
-    bool is_dir = list.count != 0 || attr->kind == WIRE__KIND__KIND_DIR;
-    if (err == ERR_OK && depth <= walk->depth_shown && (is_dir || depth == 0)) {
-        print_usage(walk, usage);
-    }
-    list_done(&list);
-    sum->nodes += usage.nodes;
-    sum->bytes += usage.bytes;
+    buffer_done(&path);
     return err;
+}
+
+static enum err count(struct walk *walk)
+{
+    const struct descent_pages *round = &walk->descent.round;
+    enum err err = ERR_OK;
+
+    while (err == ERR_OK && (err = descent_next(&walk->descent)) == ERR_OK && round->count != 0) {
+        for (size_t i = 0; err == ERR_OK && i < round->count; i++) {
+            err = count_page(walk, &round->items[i]);
+        }
+    }
+    for (size_t i = walk->usages.count - 1; i > 0; i--) {
+        const struct usage *usage = &walk->usages.items[i];
+        walk->usages.items[usage->parent].nodes += usage->nodes;
+        walk->usages.items[usage->parent].bytes += usage->bytes;
+    }
+    return err;
+}
+
+/* By name, with each directory after its content, as du(1) prints them. */
+static int compare_usages(const void *left, const void *right)
+{
+    const char *a = ((const struct usage *)left)->path;
+    const char *b = ((const struct usage *)right)->path;
+    bool is_nested =
+        path_is_within(a, strlen(a), b, strlen(b)) || path_is_within(b, strlen(b), a, strlen(a));
+
+    return is_nested ? subtree_order(b, a) : subtree_order(a, b);
+}
+
+static void print_usage(const struct ctl *ctl, const struct usage *usage, json_t *rows)
+{
+    const ProtobufCBinaryData path = wire_text(usage->path);
+
+    if (ctl->json) {
+        (void)json_array_append_new(rows, OBJECT(FIELD("path", path), FIELD("nodes", usage->nodes),
+                                                 FIELD("bytes", usage->bytes)));
+        return;
+    }
+    if (ctl->given['b'] || usage->bytes < KIB) {
+        (void)printf("%8" PRIu64 " B", usage->bytes);
+    } else {
+        (void)printf("%10s", text_of_bytes(usage->bytes).text);
+    }
+    (void)printf(" %9" PRIu64 "  %s\n", usage->nodes, ESCAPED(path));
+}
+
+static void print_usages(struct walk *walk)
+{
+    const struct ctl *ctl = walk->descent.ctl;
+    json_t *rows = json_array();
+
+    if (!ctl->json) {
+        (void)printf("%10s %9s  %s\n", "DATA", "NODES", "PATH");
+    }
+    qsort(walk->usages.items, walk->usages.count, sizeof(struct usage), compare_usages);
+    for (size_t i = 0; i < walk->usages.count; i++) {
+        const struct usage *usage = &walk->usages.items[i];
+        if (usage->is_dir || usage->depth == 0) {
+            print_usage(ctl, usage, rows);
+        }
+    }
+    if (ctl->json) {
+        ctl_json_print(json_incref(rows));
+    }
+    json_decref(rows);
+}
+
+static void walk_done(struct walk *walk)
+{
+    for (size_t i = 0; i < walk->usages.count; i++) {
+        free(walk->usages.items[i].path);
+    }
+    ARRAY_DONE(&walk->usages);
+    descent_done(&walk->descent);
 }
 
 static enum ctl_exit run(struct ctl *ctl)
 {
     const char *argument = ctl->argc > 0 ? ctl->argv[0] : "/";
-    struct walk walk = {.ctl = ctl, .depth_shown = 1};
+    struct walk walk = {.descent.ctl = ctl, .depth_shown = 1};
     Wire__Attr attr;
 
     if (!ctl_number(ctl, 'd', 0, UINT64_MAX, &walk.depth_shown, "a number of levels")) {
         return CTL_USAGE;
     }
-    enum ctl_exit code = moment_open(ctl, argument, &walk.zxid);
+    enum ctl_exit code = moment_open(ctl, argument, &walk.descent.zxid);
     if (code != CTL_OK) {
         return code;
     }
-    enum err err = node_stat(ctl, AT_PAST(ctl->path.data, ctl->path.len, walk.zxid), &attr);
-    if (err == ERR_OK && !ctl->json) {
-        (void)printf("%10s %9s  %s\n", "DATA", "NODES", "PATH");
-    }
-    walk.rows = json_array();
+    const uint64_t zxid = walk.descent.zxid;
+    enum err err = node_stat(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &attr);
     if (err == ERR_OK) {
-        err = count(&walk, &attr, 0, &(struct usage){.nodes = 0});
+        err = add_usage(&walk, (const char *)ctl->path.data, &attr, /* parent */ 0, /* depth */ 0);
     }
-    if (err == ERR_OK && ctl->json) {
-        ctl_json_print(json_incref(walk.rows));
+    if (err == ERR_OK) {
+        err = count(&walk);
     }
-    json_decref(walk.rows);
-    return err == ERR_OK && walk.is_incomplete ? CTL_FAILED
-                                               : moment_end(ctl, argument, walk.zxid, err);
+    if (err == ERR_OK) {
+        print_usages(&walk);
+    }
+    walk_done(&walk);
+    return err == ERR_OK && walk.is_incomplete ? CTL_FAILED : moment_end(ctl, argument, zxid, err);
 }
 
 const struct command command_du = {
