@@ -97,6 +97,11 @@ static enum err read_public_keys(struct search *search)
     if (search->public_keys == NULL) {
         return ERR_MEMORY;
     }
+    for (size_t i = 0; i < today->count; i++) {
+        if (is_public_file(search, today, i)) {
+            subtree_expect(today, &today->nodes[i], SUBTREE_DATA);
+        }
+    }
     for (size_t i = 0; err == ERR_OK && i < today->count; i++) {
         if (!is_public_file(search, today, i) || today->nodes[i].attr.data_bytes == 0) {
             continue;
