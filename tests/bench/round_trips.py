@@ -3,12 +3,13 @@
 # round_trips.py LISTEN REPLICA CLIENT...: runs CLIENT, and passes its connection from the Unix socket LISTEN on to
 # REPLICA. Holds back the answers until both sides are silent, and prints how often that happened. A program on a slow
 # network would wait as often.
+import os
 import select
 import socket
 import subprocess
 import sys
 
-SILENCE_S = 0.1
+SILENCE_S = float(os.environ.get('SILENCE_S', 0.1))
 
 listen, replica = sys.argv[1:3]
 with socket.socket(socket.AF_UNIX) as listener, socket.socket(socket.AF_UNIX) as server:

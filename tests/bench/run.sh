@@ -59,7 +59,7 @@ tests/bench/jobs.sh idle
 tests/bench/jobs.sh aged
 tests/bench/history.sh writes
 tests/bench/history.sh versions
-for script in stop_jobs.sh once.sh services.sh overlaps.sh rollout.sh agents.sh watch_cost.sh templates.sh move.sh gap.sh snapshot.sh herd.sh; do
+for script in stop_jobs.sh once.sh services.sh overlaps.sh rollout.sh agents.sh watch_cost.sh templates.sh growth.sh move.sh gap.sh snapshot.sh herd.sh; do
     echo
     tests/bench/$script
 done

@@ -103,6 +103,32 @@ TEST_F(more_than_the_limit_is_refused_and_changes_nothing)
     assert_int_equal(patch_write(&patch, at, MAX - 1, "x", 1), ERR_OK);
 }
 
+/* Returns how often the data has moved while these bytes were written one by one, with `flip` applied to their offsets. */
+static size_t count_moves(size_t flip)
+{
+    uintptr_t origin = 0;
+    size_t moves = 0;
+    for (size_t i = 0; i < MAX; i++) {
+        const uint8_t byte = (uint8_t)(i ^ flip);
+        assert_int_equal(patch_write(&patch, at, i ^ flip, &byte, 1), ERR_OK);
+        const uintptr_t now = (uintptr_t)patch.ranges[0].bytes.data - patch.ranges[0].offset;
+        moves += now != origin;
+        origin = now;
+    }
+    assert_int_equal(patch.range_count, 1);
+    for (size_t i = 0; i < MAX; i++) {
+        assert_int_equal(patch.ranges[0].bytes.data[i], (uint8_t)i);
+    }
+    patch_done(&patch);
+    return moves;
+}
+
+TEST_F(writes_out_of_order_or_backwards_rarely_copy_the_data)
+{
+    assert_in_range(count_moves(1), 1, 30);
+    assert_in_range(count_moves(MAX - 1), 1, 30);
+}
+
 TEST_F(too_many_ranges_are_refused_until_they_are_collapsed)
 {
     static const char whole[PATCH_RANGES_MAX * 2];

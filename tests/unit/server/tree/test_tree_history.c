@@ -490,6 +490,45 @@ TEST_F(a_past_listing_seeks_only_the_names_that_have_changed_since)
     assert_in_range(scans_of_listing(pinned, 500), 30, 40);
 }
 
+TEST_F(readers_of_different_versions_each_search_the_journal_once)
+{
+    uint64_t versions[8];
+
+    for (size_t i = 0; i < 8; i++) {
+        make_file(formatted("/h/%zu", i), "x");
+        versions[i] = last_zxid();
+    }
+    assert_ok(remove_node("/h/0"));
+    uint64_t first[8];
+    for (size_t i = 0; i < 8; i++) {
+        first[i] = scans_of_listing(versions[i], i + 1);
+    }
+    for (size_t i = 0; i < 8; i++) {
+        assert_true(scans_of_listing(versions[i], i + 1) < first[i]);
+    }
+}
+
+TEST_F(a_kept_search_follows_later_changes_and_keeps_directories_apart)
+{
+    make_dir("/h/sub");
+    make_file("/h/sub/inner", "x");
+    make_file("/h/a", "x");
+    make_file("/h/b", "x");
+    uint64_t old = last_zxid();
+
+    assert_ok(remove_node("/h/sub/inner"));
+    assert_ok(remove_node("/h/a"));
+    assert_int_equal(list_past(old, 3), 1);
+    assert_ok(remove_node("/h/b"));
+    assert_int_equal(list_past(old, 3), 1);
+    for (size_t i = 0; i < 100; i++) {
+        assert_ok(remove_node("/h/sub"));
+        make_dir("/h/sub");
+        assert_int_equal(list_past(old + 2 * i + 5, 1), 1); /* displaces the oldest search */
+    }
+    (void)list_past(old, 3);
+}
+
 TEST_F(a_page_of_a_past_listing_is_bounded_even_if_it_shows_no_name)
 {
     for (size_t i = 0; i < 2000; i++) {
