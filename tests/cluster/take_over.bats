@@ -54,9 +54,10 @@ start_hosts()
 @test "mounts, mirrors and watches follow each take-over, and lose their locks" {
     start_hosts
     echo lost >"$T/a/lost"
-    exec 9>>"$T/a/app/conf" 7<>"$T/a/lost"
-    flock 9
+    exec 7<>"$T/a/lost"
     for round in 1 2; do
+        exec 9>>"$T/a/app/conf"
+        flock 9
         restore --take-over 7>&- 9>&-
         grep 'agents will install its older state' "$T/said"
         create_texts 1 3
@@ -64,12 +65,13 @@ start_hosts()
         ctl 1 rollout wait -n 1 /app
         [ ! -e "$T/a/lost" ]
         not sh -c 'echo x >&9'
+        exec 9>&- # This ends the fence.
         sh -c 'echo x >&7' || true
         wait_for 20 writes a/app/conf "round$round"
         wait_for 20 all_show "round$round"
         holds /n1 'text 1' 1
     done
-    exec 7>&- 9>&-
+    exec 7>&-
 }
 
 # `make test` runs only the main cases above.

@@ -193,49 +193,66 @@ has_saved()
     prints $'1\n*\nnext' stored quorumfs journal
 }
 
-# Runs `server >> log` on web1, on both systems.
-start_appending()
+# start_servers REDIRECTION: runs a server with this output on web1, on both systems, each in a plain unit.
+start_servers()
 {
     begin host1 host2 web1
     mount_nfs web1
-    start web1 on-quorumfs 'exec server.py on-quorumfs >>/mnt/q/log'
-    start web1 on-nfs 'exec server.py on-nfs >>/mnt/nfs/log'
+    start web1 on-quorumfs "exec server.py on-quorumfs $1/mnt/q/log"
+    start web1 on-nfs "exec server.py on-nfs $1/mnt/nfs/log"
     await has_count web1 'on-quorumfs wrote' 10
     await has_count web1 'on-nfs wrote' 10
 }
 
-# Meanwhile the call of another program times out, after which the mount refuses writes.
-wait_90_seconds()
+# trouble_lasts SECONDS: meanwhile the call of another program waits.
+trouble_lasts()
 {
     start web1 other 'touch /mnt/q/other; echo "touch ends with $?" >/dev/ttyS1'
-    sleep 90 # duration: of the outage
-    has_said web1 'touch ends with 1'
+    sleep "$1" # duration: of the trouble
+    prints 0 count_of web1 touch
 }
 
-@test "server >> log keeps each accepted line while all servers are down for 90 s" {
-    start_appending
+servers_have_lost_nothing()
+{
+    await has_said web1 'touch ends with 0'
+    end_server web1 on-nfs NFS log
+    [ ! -s "$VMS/lost" ]
+    end_server web1 on-quorumfs quorumfs log
+    [ ! -s "$VMS/lost" ]
+    prints 0 count_of web1 'on-quorumfs failed'
+}
+
+@test "server > log gets no error and loses no line while all servers are down for three minutes" {
+    start_servers '>'
     at host2 'systemctl stop quorumd'
     at host1 'systemctl stop quorumd nfs-server'
-    wait_90_seconds
+    trouble_lasts 180
     at host1 'systemctl start --no-block quorumd nfs-server'
     at host2 'systemctl start quorumd'
-    end_server web1 on-nfs NFS log
-    [ ! -s "$VMS/lost" ]
-    end_server web1 on-quorumfs quorumfs log
-    [ ! -s "$VMS/lost" ]
+    servers_have_lost_nothing
 }
 
-@test "server >> log loses only the lines in flight when its host is cut off for 90 s" {
-    start_appending
+@test "server >> log stores each line once when its host is cut off for 90 s, and loses its session" {
+    start_servers '>>'
     cut_off web1
-    at_the_cut=$(count_of web1 on-quorumfs)
-    wait_90_seconds
+    trouble_lasts 90
     reconnect web1
-    end_server web1 on-nfs NFS log
-    [ ! -s "$VMS/lost" ]
-    end_server web1 on-quorumfs quorumfs log
-    # They may have been applied, so the new session must not repeat them.
-    prints '' awk -v cut="$at_the_cut" '$1 < cut - 2 || $1 > cut + 2' "$VMS/lost"
+    servers_have_lost_nothing
+    at web1 'grep -x "lost_sessions 1" /mnt/q/.quorumfs/status'
+}
+
+@test "a shutdown in an outage takes under a minute, although a service saves its state in the tree" {
+    begin host1 host2 web1
+    start web1 saver 'exec saver.sh far /mnt/q 1'
+    await has_said web1 'far runs'
+    cut_power host1 host2
+    await at web1 'grep -x "state no replica" /mnt/q/.quorumfs/status'
+    began=$SECONDS
+    at web1 'systemctl reboot'
+    hang_up web1
+    await grep -a 'reboot: Restarting' "$VMS/web1.console"
+    note "the shutdown took $((SECONDS - began)) s"
+    ((SECONDS - began < 60))
 }
 
 @test "server > log loses at most five minutes when its host loses power after six" {
