@@ -255,7 +255,7 @@ servers_have_lost_nothing()
     ((SECONDS - began < 60))
 }
 
-@test "server > log loses at most five minutes when its host loses power after six" {
+@test "server > log loses at most 30 s when its host loses power after 100 s" {
     # lost_seconds NAME SYSTEM: prints the age at the cut of the oldest line that is missing.
     lost_seconds()
     {
@@ -269,13 +269,13 @@ servers_have_lost_nothing()
     mount_nfs web1
     start web1 on-quorumfs 'exec server.py on-quorumfs >/mnt/q/log'
     start web1 on-nfs 'exec server.py on-nfs >/mnt/nfs/log'
-    await has_count web1 'on-quorumfs wrote' 720
+    await has_count web1 'on-quorumfs wrote' 200
     cut_power web1
     on_nfs=$(lost_seconds on-nfs NFS)
     on_quorumfs=$(lost_seconds on-quorumfs quorumfs)
     note "NFS has lost the last $on_nfs s, quorumfs the last $on_quorumfs s"
     prints 0 count_of web1 'on-quorumfs failed'
-    ((on_quorumfs <= 300))
+    ((on_quorumfs <= 30))
     ((on_nfs <= 60))
 }
 
