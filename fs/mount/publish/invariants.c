@@ -70,7 +70,8 @@ static const char *broken_for_file(const struct publish *publish)
          "a publish exists only while it has a change"},
         {(inode->record->unpublished & HANDOVER_NODE_CHANGES) != 0,
          "the next process would learn of the change"},
-        {publish->in_flight != change_is_empty(sent), "one change is in flight, or none"},
+        /* A change of permissions can become empty in flight (permissions_drop_if_outdated). */
+        {publish->in_flight || change_is_empty(sent), "no change is left from a flight"},
         {publish->in_flight || (!publish->is_queued && publish->sent_bytes == 0),
          "only a change in flight is queued or sent"},
         {!publish->in_flight || sent->refused.err == ERR_OK,
