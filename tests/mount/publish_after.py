@@ -9,7 +9,7 @@ import sys
 import time
 from os import O_CREAT, O_RDWR, O_TMPFILE, O_TRUNC, O_WRONLY
 
-from mounts import A, B, T, give_name, libc, read, sync, synced, wait_until, write
+from mounts import A, B, T, give_name, libc, read, synced, wait_until, write
 
 SYNC_FILE_RANGE_WRITE = 2
 
