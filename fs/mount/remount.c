@@ -13,13 +13,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
-#include <sys/param.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "common/base/disk.h"
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/nodes/inode.h"
+#include "fs/mount/running.h"
 
 /* Tells the mount process to refuse or accept changes from now on. On failure, returns false and sets errno. */
 static bool notify_process(const char *mountpoint, bool read_only)
@@ -48,29 +48,18 @@ struct running {
 /* On failure, returns false and sets errno. */
 static bool ask_process(const char *mountpoint, struct running *running)
 {
-    static const char mode_key[] = "read_only ";
-    static const char options_key[] = "options ";
-    char *path = NULL;
-    char line[256];
-    if (asprintf(&path, "%s/" OWN_NAME "/status", mountpoint) < 0) {
-        return false;
+    struct buffer value = {0};
+    bool is_answered = running_status(mountpoint, "read_only", &value);
+    if (is_answered) {
+        running->read_only = value.data[0] == '1';
+        is_answered = running_status(mountpoint, "options", &value);
     }
-    FILE *status = fopen(path, "re");
-    free(path);
-    if (status == NULL) {
-        return false;
+    if (is_answered) {
+        (void)snprintf(running->options, sizeof running->options, ",%.*s,", MOUNT_OPTIONS_BYTES - 1,
+                       (const char *)value.data);
     }
-    while (fgets(line, sizeof line, status) != NULL) {
-        if (strncmp(line, mode_key, strlen(mode_key)) == 0) {
-            running->read_only = line[strlen(mode_key)] == '1';
-        } else if (strncmp(line, options_key, strlen(options_key)) == 0) {
-            const char *value = line + strlen(options_key);
-            (void)snprintf(running->options, sizeof running->options, ",%.*s,",
-                           (int)MIN(strcspn(value, "\n"), MOUNT_OPTIONS_BYTES - 1), value);
-        }
-    }
-    (void)fclose(status);
-    return true;
+    buffer_done(&value);
+    return is_answered;
 }
 
 /* A remount changes only flags, so an option that was added to /etc/fstab must not seem to be in use. */
@@ -109,7 +98,7 @@ static bool change_or_restore(const char *mountpoint, const struct mount_options
     if (statvfs(mountpoint, &before) != 0) {
         return false;
     }
-    struct running running = {.read_only = (before.f_flag & ST_RDONLY) != 0};
+    struct running running;
     if (!ask_process(mountpoint, &running)) {
         return false;
     }

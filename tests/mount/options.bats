@@ -54,6 +54,26 @@ FSTAB
     [ "$(ctl 1 ls / | sort | tr '\n' ' ')" = "d e " ]
 }
 
+@test "mount -a accepts a line that is mounted already, but not another source or subtree" {
+    ctl 1 create -p /a/dir/f text
+    ctl 1 create --dir /b
+    (umask 077 && ctl 1 key add whole >"$T/whole.key" && ctl 1 key add bound --path /a >"$T/bound.key")
+    mkdir "$T/bind"
+    local tcp=127.0.0.1:${CLIENT_PORTS[1]} options
+    for options in "key=$T/whole.key" "key=$T/whole.key,subtree=/a" "key=$T/bound.key" "key=$T/whole.key,fsname=tree,subtree=/a"; do
+        echo "$tcp $T/m quorumfs $options,_netdev 0 0" >"$T/fstab"
+        [[ $options == *whole.key ]] || echo "$T/m/dir $T/bind none bind 0 0" >>"$T/fstab"
+        installed "
+            trap 'umount -l $T/bind $T/m || true' EXIT
+            mount -a -T '$T/fstab'
+            mount -a -T '$T/fstab'
+            [ \$(grep -c ' $T/m \| $T/bind ' /proc/mounts) = $(wc -l <"$T/fstab") ]
+            none mount -t quorumfs -o '${options/,subtree=\/a},subtree=/b' $tcp '$T/m'
+            none mount -t quorumfs '$(servers 1)' '$T/m'
+            case $options in *subtree*) none mount -t quorumfs -o '${options/,subtree=\/a}' $tcp '$T/m' ;; esac"
+    done
+}
+
 @test "mount -f mounts nothing; unknown options are an error except with -s; -N mounts elsewhere" {
     servers=$(servers 1)
     installed "

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/clock.h"
+#include "common/base/text.h"
 #include "common/host/key_file.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/locks/claim.h"
@@ -113,8 +114,10 @@ void status_text(struct task *task)
                         get_be64(status.lineage), get_be64(status.lineage + 8), status.roster);
     const char *reason = mount->name_cache->off_reason;
     (void)buffer_printf(&text, "name_cache_off %s\n", reason != NULL ? reason : "-");
-    (void)buffer_printf(&text, "options %s\n", mount->options->shown);
-    (void)buffer_printf(&text, "key_fingerprint %s\n",
+    (void)buffer_printf(&text, "options %s\nsource ", mount->options->shown);
+    (void)text_escape(&text, mount->options->source, strlen(mount->options->source),
+                      /* blanks_too */ false);
+    (void)buffer_printf(&text, "\nkey_fingerprint %s\n",
                         status.key != NULL ? key_file_fingerprint(status.key->secret).text : "-");
     enum err err = text.err;
     if (err == ERR_OK && mount->mirror != NULL) {
