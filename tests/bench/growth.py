@@ -7,6 +7,7 @@ import os
 import pathlib
 import subprocess
 import sys
+import tempfile
 import time
 
 T = pathlib.Path(os.environ['T'])
@@ -93,8 +94,10 @@ def review():
 def failed_deploy():
     """round trips of a failed deploy of 200 files, with its rollback"""
     path, _ = with_history(folder(200, 'old'))
-    with running('watch', path, '--install', T / 'etc', '--state', T / 'state', '--exec', f'grep -q old {T}/etc/0/0.conf',
-                 stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
+    # In memory, because the deploy polls while the host waits for its disk.
+    with (tempfile.TemporaryDirectory(dir='/dev/shm') as host,
+          running('watch', path, '--install', f'{host}/etc', '--state', f'{host}/state', '--exec', f'grep -q old {host}/etc/0/0.conf',
+                  stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)):
         ctl('rollout', 'wait', '-n', '1', '-w', '60', path)
         trips = round_trips('deploy', folder(200, 'new'), path, status=3)
     assert ctl('get', f'{path}/0/0.conf') == 'server = old\n'
