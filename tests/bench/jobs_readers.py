@@ -17,7 +17,6 @@ from jobs_clients import OURS, T, cpu_of, mount, run, running, wait_until
 
 NOBODY = 'setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'
 PACKAGES = 'asyncio', 'email', 'http', 'json', 'logging', 'unittest', 'xml'
-UNUSED_GROUP = 65525
 CHANGED_FILES = 50  # in one round
 ARRIVALS = 10  # likewise
 QUIET_S = 3.5  # name_cache caches no younger name
@@ -69,6 +68,10 @@ def missing(top, calls=30000):
     return command_cost('perl', '-e', f'stat $ARGV[0] and die for 1 .. {calls}', top / 'site/src/missing.php') / calls
 
 
+def long_listing(top, calls=30):
+    return command_cost('ls', '-l', *[top / 'site/src'] * calls) / calls
+
+
 def cat(top, calls=10000):
     return command_cost('cat', *[top / 'site/src/C0.php'] * calls) / calls
 
@@ -117,7 +120,8 @@ def php(top):
     return serve(lambda address: ('php', '-d', 'opcache.file_update_protection=0', '-qS', address, '-t', top / 'site'), 'page.php')
 
 
-READERS = {'stat': stat, 'a missing name': missing, 'cat': cat, "Python's imports": imports, 'nginx, a file of 4 KB': nginx,
+READERS = {'stat': stat, 'a missing name': missing, 'cat': cat, 'ls -l of 300 files': long_listing,
+           "Python's imports": imports, 'nginx, a file of 4 KB': nginx,
            'nginx with try_files': try_files, 'PHP, a page of 300 classes': php}
 CHANGES = {'create': lambda path: path.with_suffix('.new').write_text('y'), 'rewrite': lambda path: path.write_text('y'),
            'rename': lambda path: path.rename(path.with_suffix('.new')), 'unlink': Path.unlink}
@@ -135,8 +139,8 @@ def mounted(name, *command):
             run('umount', '--lazy', T / name)
 
 
-def ours(name, options, subtree='', program='quorumfs'):
-    return mounted(name, program, '-f', '-o', options, f'unix:{T}/1/sock{subtree}')
+def ours(name, options, program='quorumfs'):
+    return mounted(name, program, '-f', '-o', options, f'unix:{T}/1/sock')
 
 
 def requests_of_stats(top, status):
@@ -155,34 +159,26 @@ def requests_of_stats(top, status):
 
 
 def compare_readers():
-    """In the last two columns, no kernel asks for the ACL of the mount's root. One reads through a bind mount of a
-    subdirectory. In the other, the root has the mode 705 and a group that nobody is in."""
+    """With OTHER_QUORUMFS, a column has that mount program."""
     T.chmod(0o755)
     make_files(T / 'local/read')
     make_files(mount(0) / 'read')
-    make_files(mount(0) / 'closed/read')
-    os.chown(mount(0) / 'closed', 0, UNUSED_GROUP)
-    (mount(0) / 'closed').chmod(0o705)
-    (T / 'bound/read').mkdir(parents=True)
+    mounts = {'mount': ours('mount', 'name_cache'), 'no-cache': ours('no-cache', 'no_name_cache')}
+    if 'OTHER_QUORUMFS' in os.environ:
+        mounts['other'] = ours('other', 'name_cache', program=os.environ['OTHER_QUORUMFS'])
     with contextlib.ExitStack() as stack:
-        bindfs = stack.enter_context(mounted('bindfs', 'bindfs', '-f', T / 'local'))
-        plain = stack.enter_context(ours('plain', 'no_name_cache')) + OURS.pids[:3]
-        cached = stack.enter_context(ours('cached', 'name_cache')) + OURS.pids[:3]
-        closed = stack.enter_context(ours('closed', 'name_cache', ',/closed')) + OURS.pids[:3]
-        run('mount', '--bind', T / 'cached/read', T / 'bound/read')
-        stack.callback(run, 'umount', '--lazy', T / 'bound/read')
+        systems = {'local': [], 'bindfs': stack.enter_context(mounted('bindfs', 'bindfs', '-f', T / 'local'))}
+        systems.update({name: stack.enter_context(each) + OURS.pids[:3] for name, each in mounts.items()})
         time.sleep(QUIET_S)  # pace
         disk = subprocess.check_output(['findmnt', '-no', 'FSTYPE', '-T', T], text=True).split()[-1]
-        print(f'  {"":<28}', *(f'{title:>12}' for title in (f'{disk}, us', 'bindfs', 'no cache', 'name_cache', 'bind mount', 'root 705')))
-        systems = {'local': [], 'bindfs': bindfs, 'plain': plain, 'cached': cached, 'bound': cached, 'closed': closed}
+        print(f'  {"":<28}', *(f'{title:>12}' for title in (f'{disk}, us', 'bindfs', *mounts)))
         for job, reader in READERS.items():
             costs = []
             for name, pids in systems.items():
                 daemons[:] = pids
                 costs.append(reader(T / name / 'read').cpu_s)
             print(f'  {job:<28} {costs[0] * 1e6:12.1f}', *(f'{each / costs[0]:11.1f}x' for each in costs[1:]))
-        counts = [requests_of_stats(T / name / 'read', T / root / '.quorumfs/status')
-                  for name, root in [('plain', 'plain'), ('cached', 'cached'), ('bound', 'cached'), ('closed', 'closed')]]
+        counts = [requests_of_stats(T / name / 'read', T / name / '.quorumfs/status') for name in mounts]
         print(f'  {"requests for 2,000 stat":<54}', *(f'{count:12}' for count in counts))
 
 
@@ -262,14 +258,9 @@ def compare_builds():
             (mount(0) / option / f'arrival/{number}/{i}').mkdir(parents=True)
         with contextlib.ExitStack() as stack:
             pids = {side: stack.enter_context(ours(side, option, program=program)) + OURS.pids[:3] for side, program in programs.items()}
-            for side in programs:
-                (T / f'{side}.bound/builds').mkdir(parents=True, exist_ok=True)
-                run('mount', '--bind', T / side / 'builds', T / f'{side}.bound/builds')
-                stack.callback(run, 'umount', '--lazy', T / f'{side}.bound/builds')
             time.sleep(QUIET_S)  # pace
-            ways = {option: '', 'bind mount': '.bound'} if option == 'name_cache' else {option: ''}
-            for (way, suffix), (job, reader) in itertools.product(ways.items(), readers.items()):
-                print_pairs(f'{job}, {way}', pids, lambda side, _: reader(T / f'{side}{suffix}/builds'), rounds)
+            for job, reader in readers.items():
+                print_pairs(f'{job}, {option}', pids, lambda side, _: reader(T / side / 'builds'), rounds)
             for job in CHANGES:
                 print_pairs(f'{job}, {option}', pids, lambda side, number: change_cost(T / side / option, job, number), rounds)
             times = {side: [] for side in programs}

@@ -299,7 +299,7 @@ servers_have_lost_nothing()
     ((on_quorumfs <= 3))
 }
 
-@test "a cached path through a bind mount costs no request on either kernel" {
+@test "a cached path costs no request on either kernel, also through a bind mount" {
     for machine in host1 host3; do
         new_disk "$machine" raw "$IMAGE/disk"
         boot "$machine"
@@ -312,7 +312,7 @@ servers_have_lost_nothing()
         direct=$(at "$machine" 'python3 walker.py /mnt/q /mnt/q/site/page')
         bound=$(at "$machine" 'python3 walker.py /mnt/q /srv/site/page')
         note "Linux $(at "$machine" 'uname -r'): 5,000 stat calls cost $direct requests, and $bound through a bind mount"
-        ((bound < 250))
+        ((direct < 250 && bound < 250))
         cut_power "$machine"
     done
 }

@@ -1,0 +1,134 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# The inner root (docs/internals/mount.md, "The inner root"), and the mounts that do without it.
+#
+# bats file_tags=large
+
+load ../lib/mounts
+
+own_replicas
+
+root_of() { findmnt -no FSROOT "$T/$1"; }
+
+has_level() { [ "$(ctl 1 --json status | jq .feature_level)" = "$1" ]; }
+
+# Starts one replica, and waits until it has raised the feature level.
+start_at_level()
+{
+    SETTINGS="feature_level = $1" start_ensemble 1
+    wait_for 10 has_level "$1"
+}
+
+# works NAME: a mount writes, and quorumctl finds the node of a file in it and in a bind mount.
+works()
+{
+    mkdir -p "$T/$1/dir"
+    echo "$1" >"$T/$1/dir/new"
+    mv "$T/$1/dir/new" "$T/$1/$1"
+    prints "$1" "$QUORUMFS_BIN/quorumctl" get "$T/$1/$1"
+    mv "$T/$1/$1" "$T/$1/dir"
+    mount_other "$1.bound" --bind "$T/$1/dir"
+    prints "$1" "$QUORUMFS_BIN/quorumctl" get "$T/$1.bound/$1"
+}
+
+@test "another user's stat costs no request, and the root keeps its true mode and ACL" {
+    start_at_level 24
+    mount_tree a
+    QUORUMFS_NAME_CACHE=eager mount_tree b
+    prints /.quorumfs/root root_of b
+    works b
+    python <<'PYTHON'
+def as_nobody(function):
+    def run():
+        os.setgroups([])
+        os.setresgid(65534, 65534, 65534)
+        os.setresuid(65534, 65534, 65534)
+        function()
+    join(fork(run))
+
+def is_cached():
+    before = figure(B, 'requests')
+    as_nobody(lambda: [os.stat(f'{B}/dir/b') for _ in range(1000)])
+    return figure(B, 'requests') - before < 100
+
+wait_until(is_cached)
+assert (os.stat(B).st_mode & 0o7777, os.stat(B).st_ino) == (0o755, 1)
+entries = (1, 7, -1), (2, 0, 65534), (4, 5, -1), (16, 5, -1), (32, 5, -1)
+os.setxattr(A, 'system.posix_acl_access', struct.pack('<I', 2) + b''.join(struct.pack('<HHi', *each) for each in entries))
+sync(B)
+as_nobody(lambda: fails(EACCES, os.stat, f'{B}/dir/b'))
+PYTHON
+}
+
+@test "a cached name in the root is recalled, also after a reload" {
+    start_at_level 24
+    mount_tree a
+    QUORUMFS_NAME_CACHE=eager mount_tree b
+    cat >"$T/recall.py" <<'PYTHON'
+def is_lent():
+    before = figure(B, 'requests')
+    return all(os.stat(f'{B}/f') for _ in range(100)) and figure(B, 'requests') - before < 50
+
+write(f'{A}/f', b'old')
+sync(B)
+wait_until(is_lent)
+os.rename(f'{A}/f', f'{A}/g')
+sync(B)
+assert not os.path.exists(f'{B}/f') and read(f'{B}/g') == b'old'
+PYTHON
+    python <"$T/recall.py"
+    kill -HUP "${HOLDERS[b]}"
+    wait_for 20 eval '(($(grep -c event=mounted "$T/b.log") == 2))'
+    python <"$T/recall.py"
+    prints /.quorumfs/root root_of b
+}
+
+@test "a mount keeps the plain root if a step is refused, and says nothing" {
+    start_at_level 24
+    for call in unshare mount open_tree setns move_mount; do
+        # strace counts for each process. Refusing the first mount(2) would also stop libfuse.
+        local when=1
+        [ "$call" != mount ] || when=2
+        printf '#!/bin/sh\nexec strace -D -f -qq -o /dev/null --seccomp-bpf -e trace=%s -e inject=%s:error=EPERM:when=%s %s "$@"\n' \
+            "$call" "$call" "$when" "$QUORUMFS_BIN/quorumfs" >"$T/refused"
+        chmod +x "$T/refused"
+        ASAN_OPTIONS=detect_leaks=0 PROGRAM=$T/refused mount_with "$call" "$(servers 1)"
+        prints / root_of "$call"
+        works "$call"
+        run -1 grep -E 'level=(warn|error)|^fuse' "$T/$call.log"
+    done
+}
+
+@test "below level 24 a mount has the plain root, and a file handle of that root leads nowhere on other mounts" {
+    start_at_level 23
+    mount_tree a
+    prints / root_of a
+    works a
+    kill_replica 1
+    sed -i '/^feature_level/d' "$T/1/conf"
+    start_replica 1
+    wait_for 10 has_level 24
+    mount_tree b
+    python <<'PYTHON'
+assert os.listdir(open_handle(B, handle_of(f'{A}/dir'))) == ['a']
+assert os.listdir(open_handle(B, handle_of(B))) == ['dir']
+fails(ESTALE, lambda: os.listdir(open_handle(B, handle_of(A))))
+assert os.listdir(B) == ['dir']
+PYTHON
+}
+
+@test "a namespace that receives mounts gets exactly the inner root, and loses it with the unmount" {
+    start_at_level 24
+    mount_other shared -t tmpfs --make-shared none
+    in_background unshare --mount --propagation slave sleep infinity
+    local container=$!
+    wait_for 10 eval '[ ! "/proc/$container/ns/mnt" -ef /proc/self/ns/mnt ]'
+    mount_tree shared/q
+    echo text >"$T/shared/q/f"
+    prints /.quorumfs/root findmnt -N "$container" -no FSROOT "$T/shared/q"
+    prints text cat "/proc/$container/root$T/shared/q/f"
+    umount "$T/shared/q"
+    wait "${HOLDERS[shared/q]}"
+    run -1 findmnt -N "$container" "$T/shared/q"
+}
