@@ -415,13 +415,19 @@ void client_cancel(struct client *client, struct call *call)
 
 void client_time_out(struct client *client, struct call *call)
 {
-    (void)client;
-    ((struct fixture_call *)(void *)call)->is_timed_out = true;
+    (void)client, (void)call;
+}
+
+enum err client_replace_call(struct client *client, struct call *call, Wire__Request *request)
+{
+    (void)client, (void)call, (void)request;
+    fail_msg("%s", "no test of the fixture shortens a change");
+    return ERR_INVALID;
 }
 
 void client_keep_call(struct call *call, enum keep keep)
 {
-    ((struct fixture_call *)(void *)call)->keep = keep;
+    (void)call, (void)keep;
 }
 
 enum err client_watch(struct client *client, const struct client_watch_options *options,

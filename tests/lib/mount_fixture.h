@@ -37,8 +37,6 @@
 /* A call to the replica. */
 struct fixture_call {
     struct call_options options;
-    enum keep keep;    /* as given to client_keep_call */
-    bool is_timed_out; /* by client_time_out */
     struct buffer text;  /* its event */
     uint64_t upload;     /* of a WriteOp, UploadOp or ChunkOp */
     uint32_t chunk;      /* the number of a ChunkOp */

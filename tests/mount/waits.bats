@@ -43,6 +43,10 @@ export CASES=waits.py
     play exited_holder
 }
 
+@test "a log keeps the lines of a daemon, and loses those of a job between them" {
+    play shared_log
+}
+
 @test "processes that the mount cannot see are fenced as one" {
     play unseen_holder
 }

@@ -3,7 +3,8 @@
  * Finds the covered processes of fence.h.
  *
  * FUSE does not say who has a copy of a descriptor. But copies are inherited, so the opener and the taker of the lock stand
- * for them. Only when both have exited, as the parent of a daemon does, are the descriptors in /proc examined.
+ * for them. Only when both have exited, as the parent of a daemon does, or when the lock is lost, are the descriptors in
+ * /proc examined.
  */
 #include "fs/mount/locks/fence.h"
 
@@ -56,20 +57,25 @@ static bool ancestry_has(const struct ancestry *ancestry, pid_t pid, uint64_t kn
     return false;
 }
 
-/* /proc shows only the file of a descriptor. So a process does not count if it has opened that file itself. */
-static bool has_inherited(struct mount *mount, const struct ancestry *ancestry,
-                          const struct handle *handle)
+static enum answer has_file_open(const struct mount *mount, pid_t pid, const struct handle *handle)
 {
     const struct descriptor_filter filter = {.st_ino =
                                                  inode_nodeid(mount, handle->inode->ino, FACE_FILE),
                                              .access_modes = ACCESS_MODE(handle->flags)};
+    return process_has_descriptors(pid, filter, 0);
+}
+
+/* /proc shows only the file of a descriptor. So a process does not count if it has opened that file itself. */
+static bool has_inherited(struct mount *mount, const struct ancestry *ancestry,
+                          const struct handle *handle)
+{
     for (struct handle *other = handle->inode->handles; other != NULL; other = other->next) {
         if (other != handle && ancestry_has(ancestry, handle_opener(other), clock_boottime_ms())) {
             return false;
         }
     }
     for (size_t i = 0; i < ancestry->count; i++) {
-        switch (process_has_descriptors(ancestry->pids[i], filter, 0)) {
+        switch (has_file_open(mount, ancestry->pids[i], handle)) {
         case ANSWER_YES:
         case ANSWER_UNKNOWN:
             return true;
@@ -81,9 +87,13 @@ static bool has_inherited(struct mount *mount, const struct ancestry *ancestry,
     return false;
 }
 
-static bool is_alive(pid_t pid)
+/* True unless the opener or taker `pid` has let go of the descriptor. A shell must get rid of a lost lock by closing it, even
+ * if a background program has inherited a copy. */
+static bool keeps_descriptor(const struct mount *mount, pid_t pid, const struct handle *handle)
 {
-    return pid != 0 && !process_has_ended(pid);
+    bool is_lost = handle->loser.granted_ms != 0;
+    return pid != 0 && !process_has_ended(pid) &&
+           (!is_lost || has_file_open(mount, pid, handle) != ANSWER_NO);
 }
 
 /* True if the process or an ancestor has the descriptor through which `taker` has got a lock. */
@@ -97,12 +107,21 @@ static bool has_descriptor(struct mount *mount, struct ancestry *ancestry, struc
         (void)process_inspect(0, read_ancestry, ancestry, sizeof *ancestry); /* sets is_whole */
         ancestry->is_read = true;
     }
-    pid_t opener = handle_opener(handle);
-    if (!ancestry->is_whole || ancestry_has(ancestry, taker.tgid, taker.granted_ms) ||
-        ancestry_has(ancestry, opener, taker.granted_ms)) {
+    if (!ancestry->is_whole) {
         return true;
     }
-    return !is_alive(opener) && !is_alive(taker.tgid) && has_inherited(mount, ancestry, handle);
+    const pid_t first[] = {taker.tgid, handle_opener(handle)};
+    bool is_passed_on = true;
+    for (size_t i = 0; i < sizeof first / sizeof first[0]; i++) {
+        if (!keeps_descriptor(mount, first[i], handle)) {
+            continue;
+        }
+        if (ancestry_has(ancestry, first[i], taker.granted_ms)) {
+            return true;
+        }
+        is_passed_on = false;
+    }
+    return is_passed_on && has_inherited(mount, ancestry, handle);
 }
 
 /* ---- the three questions ---- */
