@@ -2,7 +2,7 @@
  *
  * See recent_names.h. A search never becomes wrong, because rows of a journal only expire, together with their versions.
  *
- * Invariant: last_zxid rises only once all rows up to it are read. A damaged row can end a scan at any point (rows/guard.h).
+ * Invariant: all rows before the next one are read. A damaged row can end a scan at any point (rows/guard.h).
  */
 #include "server/tree/nodes/recent_names.h"
 
@@ -10,10 +10,9 @@
 
 #include "server/tree/nodes/history_journal_row.h"
 
-/* Maximum number of journal rows in one search, which runs on the event loop. */
-#define PARTS_MAX 512u
-/* Older searches are dropped above this size. A full search has a few MiB. */
-#define KEPT_BYTES_MAX (32u * MIB)
+#define STEP_PARTS_MAX 512u        /* journal rows that one call reads, on the event loop */
+#define PARTS_MAX      4096u       /* those of a whole search, which then has up to 30 MiB */
+#define KEPT_BYTES_MAX (32u * MIB) /* older searches are dropped above this size */
 
 /* Moves the search for this version to the front, or starts one there. Returns NULL without memory. */
 static struct recent_search *use_search(struct recent_names *names, uint64_t history,
@@ -36,7 +35,7 @@ static struct recent_search *use_search(struct recent_names *names, uint64_t his
         }
         at = names->count++;
         searches[at] = (struct recent_search){
-            .history = history, .past_zxid = past_zxid, .last_zxid = past_zxid, .keys = keys};
+            .history = history, .past_zxid = past_zxid, .next_zxid = past_zxid + 1, .keys = keys};
     }
     const struct recent_search used = searches[at];
     memmove(&searches[1], &searches[0], at * sizeof used);
@@ -60,7 +59,8 @@ static void drop_old_searches(struct recent_names *names)
 
 struct scan {
     struct recent_search *search;
-    uint64_t last_zxid; /* the goal; lowered if the search becomes too long */
+    uint64_t last_zxid;
+    size_t parts_max;
 };
 
 static bool gather_part(void *arg, const struct row *row)
@@ -69,13 +69,12 @@ static bool gather_part(void *arg, const struct row *row)
     struct journal_part part = journal_part_of(row->key, row->value, row->value_len);
     struct row_key key;
 
-    if (part.zxid > scan->last_zxid) {
+    scan->search->next_zxid = part.zxid;
+    scan->search->next_number = part.number;
+    if (part.zxid > scan->last_zxid || scan->search->parts >= scan->parts_max) {
         return false;
     }
-    if (++scan->search->parts > PARTS_MAX) {
-        scan->last_zxid = part.zxid - 1;
-        return false;
-    }
+    scan->search->parts++;
     while (journal_next_key(&part, &key)) {
         uint8_t bytes[PAST_KEY_BYTES_MAX];
         const size_t len = key.len + key.name.len;
@@ -99,14 +98,17 @@ const struct omap *recent_names_find(struct tree *tree, uint64_t history, uint64
     if (search == NULL) {
         return NULL;
     }
-    if (search->last_zxid < last_zxid && search->parts <= PARTS_MAX) {
-        struct scan scan = {.search = search, .last_zxid = last_zxid};
-        row_scan(tree, journal_key(history, search->last_zxid + 1, 0), JOURNAL_PREFIX_BYTES,
-                 gather_part, &scan);
-        search->last_zxid = scan.last_zxid;
+    if (search->next_zxid <= last_zxid && search->parts < PARTS_MAX) {
+        struct scan scan = {
+            .search = search, .last_zxid = last_zxid, .parts_max = search->parts + STEP_PARTS_MAX};
+        if (row_scan(tree, journal_key(history, search->next_zxid, search->next_number),
+                     JOURNAL_PREFIX_BYTES, gather_part, &scan)) {
+            search->next_zxid = last_zxid + 1;
+            search->next_number = 0;
+        }
         drop_old_searches(&tree->recent_names);
     }
-    return search->last_zxid >= last_zxid ? search->keys : NULL;
+    return search->next_zxid > last_zxid ? search->keys : NULL;
 }
 
 void recent_names_done(struct recent_names *names)

@@ -14,11 +14,12 @@
 
 struct tree;
 
-/* What a history's journal has after past_zxid, up to and including last_zxid. */
+/* What a history's journal has after past_zxid, up to the next row to read. */
 struct recent_search {
     uint64_t history; /* ino of its directory */
     uint64_t past_zxid;
-    uint64_t last_zxid;
+    uint64_t next_zxid;
+    uint32_t next_number;
     size_t parts;      /* rows of the journal that were read */
     struct omap *keys; /* owned */
 };
@@ -30,7 +31,8 @@ struct recent_names {
 };
 
 /* Returns keys of 'H' 'N' rows that include each name which the history's directories have lost after past_zxid, up to
- * last_zxid. The keys are valid until the next call. Returns NULL if too much has happened in that time, or without memory. */
+ * last_zxid. The keys are valid until the next call. Returns NULL without memory, or if the search has not got
+ * that far. It goes on with each call, up to a limit. */
 const struct omap *recent_names_find(struct tree *tree, uint64_t history, uint64_t past_zxid,
                                      uint64_t last_zxid);
 

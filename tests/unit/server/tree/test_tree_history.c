@@ -508,6 +508,21 @@ TEST_F(readers_of_different_versions_each_search_the_journal_once)
     }
 }
 
+TEST_F(a_long_search_goes_on_with_each_page)
+{
+    for (size_t i = 0; i < 1200; i++) {
+        make_file(formatted("/h/%zu", i), "x");
+    }
+    uint64_t old = last_zxid();
+    for (size_t i = 0; i < 1200; i++) {
+        assert_ok(remove_node(formatted("/h/%zu", i)));
+    }
+    uint64_t first = scans_of_listing(old, 1200);
+    uint64_t second = scans_of_listing(old, 1200);
+    assert_true(second < first);
+    assert_in_range(second, 1200, 1300);
+}
+
 TEST_F(a_kept_search_follows_later_changes_and_keeps_directories_apart)
 {
     make_dir("/h/sub");
