@@ -304,7 +304,7 @@ static void fail_dependency(uint64_t ms)
 
 static bool an_outage_leaves_no_held_host_on_a_retired_version(void)
 {
-    bool held[HOSTS_MAX];
+    bool held[HOSTS_MAX] = {false};
     const struct version *version = hold_hosts(held);
     static const enum effect retirements[] = {EFFECT_SICKENS, EFFECT_FAILS_RELOAD,
                                               EFFECT_FAILS_CHECK};
@@ -319,7 +319,7 @@ static bool an_outage_leaves_no_held_host_on_a_retired_version(void)
 
 static bool a_version_that_fails_late_is_left_also_in_or_after_an_outage(void)
 {
-    bool held[HOSTS_MAX];
+    bool held[HOSTS_MAX] = {false};
     struct version *version = hold_hosts(held);
     uint64_t outage_ms = 2 * world.restart_ms + SECONDS(dice(30, 600));
 

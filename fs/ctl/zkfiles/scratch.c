@@ -99,6 +99,7 @@ enum err scratch_take(struct scratch *scratch, size_t len, void **out)
         }
         scratch->room += more;
     }
+    CHECK(scratch->bytes != NULL);
     *out = scratch->bytes + scratch->len;
     scratch->len += len;
     return ERR_OK;
