@@ -195,6 +195,7 @@ pid_t supervisor_fork(void)
         return -1;
     }
     stopper.table->stopped_jobs = supervisor.stopped_jobs;
+    stopper.table->handover_fd = supervisor.memory;
     pid_t pid = fork();
     (void)close(supervisor.ends[pid == 0 ? 0 : 1]);
     resident_keep_code();

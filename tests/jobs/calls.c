@@ -12,8 +12,10 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "fs/mount/base/handover.h"
 #include "fs/mount/base/offload.h"
 #include "fs/mount/base/probe.h"
+#include "fs/mount/base/process_files.h"
 #include "fs/mount/jobs/stop_notice.h"
 
 #define TICK_US    (10 * MS)
@@ -74,29 +76,25 @@ WRAP(getpriority, int, int which, id_t group)
     return errno == 0 ? 0 : -1;
 }
 
-WRAP(kill, int, pid_t pid, int number)
+/* A negative target is a process group. */
+static bool exists(pid_t target)
 {
-    struct proc *proc = look_at(pid);
-    if (proc == NULL) {
-        return -1;
-    }
-    rules_check_signal(proc, number);
-    kernel_signal(proc, number);
-    return 0;
+    return target < 0 ? kernel_has_member(-target, false /* must_run */)
+                      : kernel_find(target) != NULL;
 }
 
-WRAP(killpg, int, pid_t group, int number)
+WRAP(kill, int, pid_t target, int number)
 {
     take_time();
-    trace("  the supervisor sends signal %d to group %d", number, group);
+    trace("  the supervisor sends signal %d to %d", number, target);
     FOR_EACH_PROC(proc)
     {
-        if (proc->group == group && proc->state == PROC_RUNS) {
+        if ((proc->pid == target || proc->group == -target) && proc->state == PROC_RUNS) {
             rules_check_signal(proc, number);
             kernel_signal(proc, number);
         }
     }
-    return kernel_has_member(group, false /* must_run */) ? 0 : -1;
+    return exists(target) ? 0 : -1;
 }
 
 /* The names in /proc. Like getdents(2), it reads ahead, and asks for more at its end. */
@@ -157,11 +155,11 @@ WRAP(fcntl, int, int fd, int command, ...)
     take_time();
     va_start(rest, command);
     if (command == F_SETOWN) {
-        pid_t group = -va_arg(rest, int);
-        *owner = kernel_has_member(group, false /* must_run */) ? group : 0;
+        pid_t target = va_arg(rest, int);
+        *owner = exists(target) ? target : 0;
     } else {
-        bool is_named = !world.forgets_owners || kernel_has_member(*owner, false /* must_run */);
-        va_arg(rest, struct f_owner_ex *)->pid = is_named ? *owner : 0;
+        bool is_named = !world.forgets_owners || exists(*owner);
+        va_arg(rest, struct f_owner_ex *)->pid = is_named ? abs(*owner) : 0;
     }
     va_end(rest);
     return 0;
@@ -255,6 +253,36 @@ bool process_read_file(pid_t tid, const char *file, char *text, size_t text_byte
            snprintf(text, text_bytes, "\nState:\t%c", proc->is_halted ? 'T' : 'S') > 0;
 }
 
+enum answer process_descends_from(pid_t tgid, pid_t ancestor)
+{
+    const struct proc *proc = look_at(tgid);
+    while (proc != NULL && proc->pid != ancestor) {
+        proc = kernel_find(proc->parent);
+    }
+    return answer_of(proc != NULL);
+}
+
+enum answer process_has_descriptors(pid_t tgid, struct descriptor_filter filter, size_t count)
+{
+    enum answer answer = read_stat(tgid);
+    (void)filter, (void)count;
+    return answer == ANSWER_YES ? answer_of(world.procs[tgid].has_file) : answer;
+}
+
+bool handover_find_file(int fd, bool (*visit)(void *arg, const struct handover_file *file),
+                        void *arg)
+{
+    (void)fd;
+    FOR_EACH_PROC(proc)
+    {
+        const struct handover_file file = {.nodeid = LOCK_ST_INO, .opener_tid = proc->pid};
+        if (proc->is_opener && visit(arg, &file)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool process_owners_are_forgotten(void)
 {
     return world.forgets_owners;
@@ -284,9 +312,9 @@ bool watchdog_has_fired(const struct watchdog *watchdog)
     return false;
 }
 
-bool watchdog_tie(struct watchdog *watchdog, struct watchdog_tie *tie, pid_t group)
+bool watchdog_tie(struct watchdog *watchdog, struct watchdog_tie *tie, pid_t target)
 {
-    (void)watchdog, (void)group;
+    (void)watchdog, (void)target;
     tie->generation = 1;
     return true;
 }

@@ -54,6 +54,7 @@ void kernel_signal(struct proc *proc, int number)
     proc->signal = number;
     proc->signal_us = next_turn_us();
     proc->is_halted = proc->is_halted && number != SIGKILL;
+    proc->is_paused = proc->is_paused && number != SIGKILL;
 }
 
 static void spawn(struct proc *parent, const struct program *program)
@@ -68,6 +69,7 @@ static void spawn(struct proc *parent, const struct program *program)
                                      .sibling = parent->last_child,
                                      .step = program->steps,
                                      .due_us = next_turn_us(),
+                                     .has_file = parent->has_file,
                                      .creator = parent->pid,
                                      .is_in_job = parent->is_in_job,
                                      .detaches = parent->detaches,
@@ -164,11 +166,17 @@ static bool run_step(struct proc *proc)
         return work(proc);
     case OP_LOCK:
         return server_lock(proc);
+    case OP_OPEN:
+        proc->has_file = proc->is_opener = true;
+        break;
+    case OP_CLOSE:
+        proc->has_file = false;
+        break;
     case OP_PASS_TERM:
         proc->on_term = TERM_IS_PASSED;
         break;
     case OP_DETACH:
-        proc->detaches = true;
+        proc->detaches = !world.is_family;
         break;
     }
     return true;
@@ -205,7 +213,7 @@ static struct proc *find_next(uint64_t *at_us)
     FOR_EACH_PROC(proc)
     {
         uint64_t due_us = proc->signal != 0 ? proc->signal_us : proc->due_us;
-        if (due_us < *at_us && proc->state != PROC_GONE && !proc->is_halted) {
+        if (due_us < *at_us && proc->state != PROC_GONE && !proc->is_halted && !proc->is_paused) {
             first = proc;
             *at_us = due_us;
         }
@@ -217,7 +225,7 @@ void kernel_advance(uint64_t us, bool ends_at_wake)
 {
     uint64_t until_us = world.now_us + us;
     while (!(ends_at_wake && world.is_woken)) {
-        uint64_t at_us = MIN(world.end_us, world.serve_us);
+        uint64_t at_us = MIN(MIN(world.end_us, world.serve_us), world.trace_us);
         struct proc *next = find_next(&at_us);
         world.now_us = MAX(world.now_us, MIN(at_us, until_us));
         if (at_us > until_us) {
@@ -227,6 +235,8 @@ void kernel_advance(uint64_t us, bool ends_at_wake)
             move(next);
         } else if (at_us == world.end_us) {
             server_end_job();
+        } else if (at_us == world.trace_us) {
+            tracer_answer();
         } else {
             server_serve();
         }

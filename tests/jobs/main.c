@@ -32,23 +32,47 @@ static const char *const verdicts[VERDICTS] = {
     [ROW_SHARED_SESSION] = "limit: a young orphan in a shared session",
     [ROW_SLOW_DAEMON] = "limit: a server that detaches slowly",
     [ROW_STALLED] = "limit: a stalled supervisor",
+    [ROW_RELEASED] = "limit: the job has released its lock",
+    [ROW_CLOSED_ORPHAN] = "limit: a young orphan without the lock's descriptor",
+    [BROKEN_NEEDLESS] = "an outage ends a job",
+    [BROKEN_STILL_PAUSED] = "a job stays paused",
     [BROKEN_OVERLAP] = "work without the lock",
     [BROKEN_LATE] = "the lock ends late",
     [BROKEN_STRANGER] = "a stranger gets a signal",
 };
 
+/* The runs in which a bug can show. */
+enum setting {
+    GROUP_WITH_LEASE,
+    GROUP_WITHOUT_LEASE,
+    FAMILY,
+};
+
 static const struct bug {
     enum plant plant;
+    enum setting setting;
     enum verdict verdict;
     const char *name;
 } bugs[] = {
-    {PLANT_DYING_LEADER_IS_DAEMON, BROKEN_OVERLAP, "a dying leader that passes for a daemon"},
-    {PLANT_UNKNOWN_START_IS_OLD, BROKEN_OVERLAP, "an orphan in execve that passes for old"},
-    {PLANT_SEEN_ORPHAN_IS_OLD, BROKEN_OVERLAP, "an orphan of the last search that passes for old"},
-    {PLANT_NO_LEADER_SETTLES, BROKEN_OVERLAP, "an old session that passes for a double fork"},
-    {PLANT_ENDED_LEADER_SETTLES, BROKEN_LATE, "a double fork that passes for an old session"},
-    {PLANT_ANY_GROUP_IS_ORPHAN, BROKEN_STRANGER, "a stranger that passes for an orphan"},
-    {PLANT_JOBS_NOT_HALTED, BROKEN_OVERLAP, "a signal without a halt"},
+    {PLANT_DYING_LEADER_IS_DAEMON, GROUP_WITH_LEASE, BROKEN_OVERLAP,
+     "a dying leader that passes for a daemon"},
+    {PLANT_UNKNOWN_START_IS_OLD, GROUP_WITH_LEASE, BROKEN_OVERLAP,
+     "an orphan in execve that passes for old"},
+    {PLANT_SEEN_ORPHAN_IS_OLD, GROUP_WITH_LEASE, BROKEN_OVERLAP,
+     "an orphan of the last search that passes for old"},
+    {PLANT_NO_LEADER_SETTLES, GROUP_WITH_LEASE, BROKEN_OVERLAP,
+     "an old session that passes for a double fork"},
+    {PLANT_ENDED_LEADER_SETTLES, GROUP_WITH_LEASE, BROKEN_LATE,
+     "a double fork that passes for an old session"},
+    {PLANT_ANY_GROUP_IS_ORPHAN, GROUP_WITHOUT_LEASE, BROKEN_STRANGER,
+     "a stranger that passes for an orphan"},
+    {PLANT_JOBS_NOT_HALTED, GROUP_WITHOUT_LEASE, BROKEN_OVERLAP, "a signal without a halt"},
+    {PLANT_PAUSE_OUTLIVES_SESSION, GROUP_WITHOUT_LEASE, BROKEN_OVERLAP,
+     "a paused job that goes on in a new session"},
+    {PLANT_PAUSE_MISSES_NEW_PROCESS, FAMILY, BROKEN_OVERLAP, "a pause that misses a new process"},
+    {PLANT_HEIRS_NOT_SOUGHT, FAMILY, BROKEN_OVERLAP, "an orphan with the lock that is not sought"},
+    {PLANT_OTHER_OPENER_IS_HEIR, FAMILY, BROKEN_STRANGER,
+     "a waiting job that passes for an orphan"},
 };
 
 #define BUGS (sizeof bugs / sizeof bugs[0])
@@ -89,18 +113,34 @@ static void reset_stopper(void)
     stopper.table->count = 0;
 }
 
-static enum verdict run(uint64_t seed, bool is_traced)
+static enum setting make_world(uint64_t seed, bool is_traced)
 {
     world = (struct world){.random = seed,
                            .is_traced = is_traced,
                            .now_us = START_US,
                            .table = stopper.table,
                            .serve_us = NEVER,
+                           .trace_us = NEVER,
                            .end_us = NEVER,
                            .free_us = NEVER};
     world.load = (enum load)draw(LOADS);
+    world.is_family = draw(6) == 0;
     world.end = draw(2) == 0 ? END_NORMAL : (enum end)draw(ENDS);
+    if (world.is_family && world.end != END_OUTAGE) {
+        world.end =
+            END_CUT; /* Otherwise its lock ends with the last descriptor, whatever the supervisor does. */
+    }
+    world.refuses_tracing = draw(3) == 0;
     world.forgets_owners = draw(4) != 0;
+    if (world.is_family) {
+        return FAMILY;
+    }
+    return world.end == END_CUT || world.end == END_OUTAGE ? GROUP_WITHOUT_LEASE : GROUP_WITH_LEASE;
+}
+
+static enum verdict run(uint64_t seed, bool is_traced)
+{
+    (void)make_world(seed, is_traced);
     world.table->timeout_ms = SESSION_TIMEOUT_MS;
     world.table->lease_until_ms = (START_US + FOREVER_US) / MS;
     kernel_boot(scripts_make());
@@ -119,7 +159,7 @@ static bool run_seeds(uint64_t seeds, uint64_t first)
     for (uint64_t seed = first; seed < first + seeds; seed++) {
         enum verdict verdict = run(seed, seeds == 1 /* is_traced */);
         counts[verdict]++;
-        if (verdict >= BROKEN_OVERLAP && failures++ < FAILURES_SHOWN) {
+        if (verdict >= BROKEN_FIRST && failures++ < FAILURES_SHOWN) {
             printf("# make sim-jobs SEED=%" PRIu64 ": %s\n", seed, verdicts[verdict]);
         }
     }
@@ -137,10 +177,13 @@ static bool run_seeds(uint64_t seeds, uint64_t first)
 static bool find_bug(const struct bug *bug)
 {
     for (uint64_t seed = 1; seed <= PLANT_SEEDS_MAX; seed++) {
+        if (make_world(seed, false /* is_traced */) != bug->setting) {
+            continue;
+        }
         planted = bug->plant;
         enum verdict verdict = run(seed, false /* is_traced */);
         planted = PLANT_NONE;
-        if (verdict == bug->verdict && run(seed, false /* is_traced */) < BROKEN_OVERLAP) {
+        if (verdict == bug->verdict && run(seed, false /* is_traced */) < BROKEN_FIRST) {
             printf("ok %td - seed %" PRIu64 " finds %s\n", bug - bugs + 2, seed, bug->name);
             return true;
         }

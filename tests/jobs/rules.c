@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * No work follows the end of the lock, the lock ends soon after the last worker, and no stranger gets a signal. The
- * exceptions and their times are those of docs/reference/locks.md, "Limits of jobs".
+ * No work follows the end of the lock, the lock ends soon after the last worker, a job goes on after an outage, and no stranger
+ * is paused or gets a signal. The exceptions and their times are those of docs/reference/locks.md, "Limits of jobs".
  */
 #include "tests/jobs/world.h"
 
@@ -63,6 +63,17 @@ static enum verdict excuse(const struct proc *worker, const struct proc *proc)
     return lost_us > 0 && age_us < YOUNG_US + lost_us ? ROW_STALLED : BROKEN_OVERLAP;
 }
 
+/* The same for a family, in which only a process without the lock's descriptor can be missed. */
+static enum verdict excuse_in_family(const struct proc *worker, const struct proc *proc)
+{
+    if (worker->has_file || proc->orphaned_us == 0) {
+        return BROKEN_OVERLAP;
+    }
+    uint64_t lost_us = stalled_us(proc->started_us, proc->orphaned_us + GOES_ON_US);
+    return proc->orphaned_us - proc->started_us < YOUNG_US + lost_us ? ROW_CLOSED_ORPHAN
+                                                                     : BROKEN_OVERLAP;
+}
+
 bool rules_check_work(const struct proc *proc)
 {
     if (!proc->is_in_job || proc->detaches || world.now_us <= world.free_us) {
@@ -71,7 +82,10 @@ bool rules_check_work(const struct proc *proc)
     enum verdict verdict = BROKEN_OVERLAP;
     for (const struct proc *at = proc; at->is_in_job && !proc->is_in_reach;
          at = &world.procs[at->creator]) {
-        verdict = MIN(verdict, excuse(proc, at));
+        verdict = MIN(verdict, world.is_family ? excuse_in_family(proc, at) : excuse(proc, at));
+    }
+    if (world.is_family && world.group_ended_us != 0 && !world.is_signalled) {
+        verdict = ROW_RELEASED;
     }
     trace("%d works without the lock", proc->pid);
     judge(verdict);
@@ -83,21 +97,47 @@ void rules_check_signal(const struct proc *proc, int number)
     if (!proc->is_in_job) {
         judge(BROKEN_STRANGER);
     }
-    if (number != SIGTERM || world.is_signalled) {
+    if ((number != SIGTERM && number != SIGKILL) || world.is_signalled) {
         return;
+    }
+    if (world.end == END_OUTAGE && !world.refuses_tracing) {
+        judge(BROKEN_NEEDLESS);
     }
     world.is_signalled = true;
     FOR_EACH_PROC(each) /* Parents come first. */
     {
+        bool is_first = world.is_family ? each->pid == world.script : each->group == world.group;
         each->is_in_reach = each->state == PROC_RUNS &&
-                            (each->group == world.group || world.procs[each->parent].is_in_reach);
+                            (is_first || each->is_paused || world.procs[each->parent].is_in_reach);
     }
+}
+
+void rules_check_pause(struct proc *proc)
+{
+    if (!proc->is_in_job) {
+        judge(BROKEN_STRANGER);
+    }
+    /* A worker that turns out to be a daemon goes on. */
+    proc->is_in_reach |= world.is_family || proc->session == world.session;
+}
+
+static bool is_paused_too_long(const struct proc *proc)
+{
+    return proc->is_paused && world.returned_us != 0 &&
+           world.now_us > world.returned_us + LATE_US + stalled_us(world.returned_us, world.now_us);
 }
 
 bool rules_check_end(void)
 {
     uint64_t last_us = 0;
     bool has_slow_daemon = false;
+    FOR_EACH_PROC(proc)
+    {
+        if (is_paused_too_long(proc)) {
+            judge(BROKEN_STILL_PAUSED);
+            return true;
+        }
+    }
     FOR_EACH_PROC(proc)
     {
         bool is_server = proc->detaches && proc->on_term == TERM_ENDS_WORK;

@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 
 #define WRAPPERS_MAX 3u
+#define LONG_US      (20000 * MS) /* more than a session outlasts its lease */
 
 #define DO(name)           ((struct step){.op = OP_##name})
 #define FOR(name, time_us) ((struct step){.op = OP_##name, .us = (time_us)})
@@ -49,6 +50,9 @@ static uint64_t duration_us(void)
 
 static struct program *wrap(struct program *inner)
 {
+    if (world.is_family && draw(6) == 0) {
+        return PROGRAM("python", DO(EXEC), FORK(after(OP_CLOSE, inner)), DO(WAIT));
+    }
     switch (draw(7)) {
     case 0:
         return PROGRAM("su", DO(EXEC), DO(PASS_TERM), FORK(after(OP_SETSID, inner)), DO(WAIT));
@@ -69,7 +73,9 @@ static struct program *wrap(struct program *inner)
 
 static struct program *make_command(void)
 {
-    struct program *command = PROGRAM("work", DO(EXEC), FOR(WORK, duration_us()));
+    bool outlasts_session = world.end == END_CUT && draw(3) == 0;
+    struct program *command =
+        PROGRAM("work", DO(EXEC), FOR(WORK, outlasts_session ? LONG_US : duration_us()));
     for (unsigned i = 0; i < WRAPPERS_MAX && draw(9) >= 2; i++) {
         command = wrap(command);
     }
@@ -78,7 +84,8 @@ static struct program *make_command(void)
 
 static struct program *make_daemon(void)
 {
-    struct program *child = PROGRAM("server", DO(EXEC), FOR(WORK, FOREVER_US));
+    struct program *child =
+        PROGRAM("server", DO(EXEC), FOR(WORK, world.is_family ? LONG_US : FOREVER_US));
     if (draw(2) == 0) {
         child = PROGRAM("first child", FORK(child));
     }
@@ -98,11 +105,26 @@ static struct program *make_script(void)
     return script;
 }
 
+/* A server starts the job in its own process group. So it does a sibling, an orphan, and a second job that waits for the lock. */
+static struct program *make_server(struct program *job)
+{
+    const struct program *sibling = PROGRAM("sibling", FOR(PAUSE, FOREVER_US));
+    struct program *waiter = PROGRAM("waiter", DO(OPEN), FORK(sibling), FOR(PAUSE, FOREVER_US));
+    if (draw(2) == 0) {
+        waiter = after(OP_SETSID, waiter);
+    }
+    return PROGRAM("server", FORK(job), FORK(sibling), FOR(PAUSE, duration_us()),
+                   FORK(PROGRAM("subshell", FORK(sibling), FORK(waiter))), FOR(PAUSE, FOREVER_US));
+}
+
 const struct program *scripts_make(void)
 {
     struct program *job = make_script();
     if (draw(4) == 0) {
         job = PROGRAM("timeout", DO(EXEC), DO(PASS_TERM), FORK(job), DO(WAIT));
+    }
+    if (world.is_family && draw(2) == 0) {
+        return after(OP_SETSID, make_server(job));
     }
     if (draw(2) == 0) {
         return after(OP_SETSID, job);

@@ -6,6 +6,7 @@
  *     scripts.c   makes a random script that takes a lock, and the shell around it
  *     kernel.c    runs its processes
  *     server.c    plays the serving process, and ends the job
+ *     tracer.c    plays the process that pauses the job
  *     calls.c     answers the supervisor's system calls and queries
  *     rules.c     judges
  *
@@ -26,6 +27,8 @@
 #define STEPS_MAX 12u
 #define PIPES_MAX 256
 
+#define LOCK_ST_INO 2u
+
 #define INIT_PID       1
 #define SUPERVISOR_PID 2
 
@@ -40,6 +43,8 @@ enum op {
     OP_PAUSE,
     OP_WORK, /* needs the lock; after SIGTERM it goes on for half a second */
     OP_LOCK,
+    OP_OPEN,      /* opens the lock's file once more, as a second job that waits */
+    OP_CLOSE,     /* closes the inherited descriptor of the lock */
     OP_PASS_TERM, /* from now on, SIGTERM goes to the last child */
     OP_DETACH,    /* the descendants are meant to outlive the job */
 };
@@ -80,13 +85,17 @@ struct proc {
     int signal; /* pending, or 0 */
     uint64_t signal_us;
     bool is_halted;
+    bool is_paused;
+    bool has_file; /* a descriptor of the lock's file */
+    bool is_opener;
 
     /* What only the judge knows. */
     pid_t creator;
     bool is_in_job;
     bool detaches;
-    bool is_daemon;   /* it has led a session without its parent */
-    bool is_in_reach; /* living parents tied it to the job when the supervisor ended that */
+    bool is_daemon; /* it has led a session without its parent */
+    bool
+        is_in_reach; /* it was paused, or living parents tied it to the job when the supervisor ended that */
     uint64_t started_us;
     uint64_t grouped_us; /* when it entered its group, which is the start of a worker */
     uint64_t orphaned_us;
@@ -107,7 +116,8 @@ enum end {
     END_TERM_GROUP,
     END_KILL_GROUP,
     END_UNIT_STOP, /* SIGTERM for all processes of the job */
-    END_CUT,       /* the lease runs out */
+    END_CUT,       /* the lease runs out, and the mount returns with a new session */
+    END_OUTAGE,    /* the lease runs out, and returns in the same session */
     ENDS,
 };
 
@@ -119,17 +129,24 @@ enum verdict {
     ROW_SHARED_SESSION,
     ROW_SLOW_DAEMON,
     ROW_STALLED,
-    BROKEN_OVERLAP,  /* work has followed the end of the lock */
-    BROKEN_LATE,     /* the lock has outlasted the last worker by 2 s */
-    BROKEN_STRANGER, /* a process outside the job has got a signal */
+    ROW_RELEASED,
+    ROW_CLOSED_ORPHAN,
+    BROKEN_NEEDLESS,     /* an outage has ended a job that could be paused */
+    BROKEN_STILL_PAUSED, /* 2 s after the lease has returned */
+    BROKEN_OVERLAP,      /* work has followed the end of the lock */
+    BROKEN_LATE,         /* the lock has outlasted the last worker by 2 s */
+    BROKEN_STRANGER,     /* a process outside the job was paused or has got a signal */
     VERDICTS,
+    BROKEN_FIRST = BROKEN_NEEDLESS,
 };
 
 struct world {
     uint64_t random;
     bool is_traced;
     enum load load;
-    bool forgets_owners; /* as Linux 5.13 */
+    bool forgets_owners;  /* as Linux 5.13 */
+    bool is_family;       /* the lock is an flock outside a lock directory */
+    bool refuses_tracing; /* as Yama */
     uint64_t now_us;
 
     struct program programs[PROCS_MAX];
@@ -142,6 +159,12 @@ struct world {
     struct job_table *table;
     bool is_woken; /* table->wake_fd is readable */
     uint64_t serve_us;
+    uint64_t trace_us; /* when the tracer answers its round */
+    struct {
+        bool is_asked;
+        enum pause_state state; /* as the supervisor knows it */
+        enum pause_state answer;
+    } rows[PROCS_MAX];
     struct {
         uint64_t at_us;
         uint64_t us;
@@ -153,7 +176,9 @@ struct world {
     pid_t session;
     enum end end;
     uint64_t end_us;
-    uint64_t group_ended_us; /* or 0 */
+    uint64_t lapsed_us;      /* the end of the lease, or 0 */
+    uint64_t returned_us;    /* when there was a lease again, or 0 */
+    uint64_t group_ended_us; /* or 0; for a family, when the last descriptor was closed */
     uint64_t free_us;        /* from when another host may have the lock */
     bool is_signalled;
     enum verdict verdict;
@@ -191,9 +216,13 @@ void server_watch(void);
 void server_serve(void);
 void server_end_job(void);
 
+/* Call at world.trace_us. */
+void tracer_answer(void);
+
 /* Returns false if the process works without the lock. */
 bool rules_check_work(const struct proc *proc);
 /* Call before the supervisor's signal takes effect. */
 void rules_check_signal(const struct proc *proc, int number);
+void rules_check_pause(struct proc *proc);
 /* Returns true once the run is over, and has its verdict. */
 bool rules_check_end(void);

@@ -365,7 +365,9 @@ PYTHON
 from signal import SIGBUS
 path = f'{T}/c/file'
 fd = os.open(path, O_RDWR)
+os.ftruncate(fd, 100)  # The lock of a smaller file would make a job.
 fcntl.flock(fd, LOCK_EX)
+os.ftruncate(fd, 0)
 os.pwrite(fd, b'before', 0)
 os.fsync(fd)
 pages = mmap.mmap(fd, 6)
@@ -411,7 +413,7 @@ PYTHON
 @test "losing a lock also drops the writes made under it through other descriptors" {
     start_python <<'PYTHON'
 locked, written = os.open(f'{A}/file', O_RDWR), os.open(f'{A}/file', O_RDWR)
-fcntl.lockf(locked, LOCK_EX)
+fcntl.lockf(locked, LOCK_EX, 100)  # A lock of the whole file would make a job.
 os.pwrite(written, b'mine', 0)
 tell('written')
 wait_to_be_told('go')

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""With the option stop_jobs, two jobs never run under one lock, whatever happens to the host of the first.
+"""Two jobs never run under one lock, in a lock directory or outside, whatever happens to the host of the first.
 
 Each job appends its name to a file on the local disk while it works, so the order of the lines is the order of the work.
 The mounts send signals, so this runs only in a pid namespace of its own.
@@ -14,8 +14,8 @@ import time
 import journal
 from world import T, error_of, read, sync, wait_until
 
-TIMEOUT = 8  # of the session, in seconds
-OPTIONS = f'stop_jobs,session_timeout={TIMEOUT}'
+# The default options, but for a shorter session. JOB_SESSION=60 takes the default one, and needs SLOWNESS=4.
+OPTIONS = f'session_timeout={os.environ.get("JOB_SESSION", 8)}'
 
 MKDIR = 'until mkdir "$LOCK"; do sleep 0.1; done; '
 NOCLOBBER = 'until (set -C; : >"$LOCK"); do sleep 0.1; done; '
@@ -31,11 +31,19 @@ KINDS = {
     'opener': 'exec 9>>"$LOCK"; timeout 1h flock 9 || exit; ' + WORK,
 }
 GROUPS = len(KINDS) + 2  # two kinds work under timeout(1)
+# Outside a lock directory. The work of each replaces its shell, so that the number of processes is known.
+FAMILIES = {
+    'command': 'exec flock "$LOCK" bash -c "trap \'\' TERM; $WORK"',
+    'descriptor': 'exec 9>>"$LOCK"; flock 9 || exit; exec bash -c "$WORK"',
+    'orphan': 'flock "$LOCK" sh -c \'bash -c "$WORK" &\'; until flock "$LOCK" true; do [ -d "${LOCK%/*}" ] || exit; sleep 0.1; done',
+}
+PROCESSES = 5  # `command` has two, and so has `orphan`, although its root has ended
 NUMBERS = itertools.count()
 
 
 class Job:
-    """A script in a process group of its own. $LOCK is its lock, and $WORK works for so many beats, or without end."""
+    """A script in a process group of its own. $LOCK is its lock, and $WORK works for so many beats, or without end. A beat
+    appends $NAME to $BEATS."""
 
     def __init__(self, host, lock, script, beats=10 ** 9):
         self.name = f'{host.name}-{next(NUMBERS)}'
@@ -44,7 +52,8 @@ class Job:
         work = (f'exec 7<> <(:); for ((i = 0; i < {beats}; i++)); do echo {self.name} >>{self.log}; '
                 'read -t 0.05 -u 7; done; true')
         self.process = subprocess.Popen(['bash', '-c', script], stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-                                        env={**os.environ, 'LOCK': f'{host.root}/{lock}', 'WORK': work}, cwd='/',
+                                        env={**os.environ, 'LOCK': f'{host.root}/{lock}', 'WORK': work, 'BEATS': self.log,
+                                             'NAME': self.name}, cwd='/',
                                         start_new_session=True, user=host.uid, group=host.uid)
 
     def beats(self):
@@ -112,13 +121,17 @@ def cut(_, host, __):
 
 
 def outage(world, host, random):
-    """The leader returns between SIGTERM and SIGKILL, or a little later, and the session survives."""
-    stops = read(f'{host.root}.log').count(b'event=job_stopped')
+    """The jobs are paused, and go on in the same session. A cut then pauses them again."""
+    def count(event):
+        return read(f'{host.root}.log').count(b'event=' + event)
+    pauses, resumes = count(b'job_paused'), count(b'job_resumed')
     for replica in random.sample(world.replicas, 2):
         replica.end()
-    wait_until(lambda: read(f'{host.root}.log').count(b'event=job_stopped') > stops, 'the lease ends')
+    wait_until(lambda: count(b'job_paused') > pauses, 'the lease ends')
     time.sleep(random.choice([0, 0, 1]))  # duration: the rest of the outage
     world.heal()
+    wait_until(lambda: count(b'job_resumed') > resumes, 'the jobs go on')
+    return cut(world, host, random)
 
 
 def stop(_, host, __):
@@ -171,17 +184,19 @@ def play(world, path, random, trouble):
     world.troubles[f'jobs.{trouble.__name__}'] += 1
     first, second = (world.host(name, random.randint(1, 3), OPTIONS, is_remote=True) for name in ('first', 'second'))
     path = f'{path}/{trouble.__name__}'
-    make_locks(world, path)
-    jobs = [Job(first, f'{path}/{kind}', script) for kind, script in KINDS.items()]
+    os.mkdir(f'{world.near.root}/{path}')
+    make_locks(world, f'{path}/locks')
+    kinds = {**{f'locks/{kind}': script for kind, script in KINDS.items()}, **FAMILIES}
+    jobs = [Job(first, f'{path}/{kind}', script) for kind, script in kinds.items()]
     try:
         wait_until(lambda: all(job.beats() for job in jobs), 'the first jobs work')
         # A supervisor that dies takes only the groups with it that it has found.
-        wait_until(lambda: guarded_groups(first) == GROUPS, 'the supervisor knows all groups')
+        wait_until(lambda: guarded_groups(first) == GROUPS + PROCESSES, 'the supervisor knows all groups')
         sync(second.root)
-        waiters = [Job(second, f'{path}/{kind}', again_and_again(script), beats=20) for kind, script in KINDS.items()]
+        waiters = [Job(second, f'{path}/{kind}', again_and_again(script), beats=20) for kind, script in kinds.items()]
         jobs += waiters
         # Short jobs of both hosts compete, so that the trouble also meets grants and releases.
-        busy = {'busy-mkdir': MKDIR + WORK, 'busy-flock': FLOCK + WORK}
+        busy = {'locks/busy-mkdir': MKDIR + WORK, 'locks/busy-flock': FLOCK + WORK, 'busy-descriptor': FAMILIES['descriptor']}
         jobs += [Job(host, f'{path}/{name}', again_and_again(script), beats=3)
                  for host in (first, second) for name, script in busy.items()]
         time.sleep(random.uniform(0.2, 1))  # pace
@@ -190,13 +205,14 @@ def play(world, path, random, trouble):
         wait_until(lambda: all(read(job.log).count(job.name.encode()) > 5 for job in waiters), 'the second host works')
         if heal is not None:
             heal()
+        wait_until(lambda: all(job.has_ended() for job in jobs[:len(kinds)]), 'the first jobs have ended')
     finally:
         for job in jobs:
             job.kill()
     for host in first, second:
         host.link.heal()
         host.unmount()  # It ends the last runs.
-    for name in *KINDS, *busy:
+    for name in *kinds, *busy:
         expect_no_overlap(f'{path}/{name}')
 
 

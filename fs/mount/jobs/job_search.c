@@ -16,6 +16,7 @@
 #include "common/base/clock.h"
 #include "common/base/plant.h"
 #include "fs/mount/base/process.h"
+#include "fs/mount/jobs/job_family.h"
 
 /* A pass usually finds all groups that begin during the search, and the next one their children. */
 #define PASSES_MAX 8u
@@ -26,21 +27,6 @@
 #define DAEMON_MS 50u
 /* A wrapper ends a moment after its script, so an orphan of this age is new even if the last search has seen it. */
 #define YOUNG_MS 600u
-
-static void attach(struct job_group *group, struct job_group *parent)
-{
-    group->parent = parent;
-    if (group->signal == SIGNAL_NONE && parent->signal == SIGNAL_DUE) {
-        group->signal = SIGNAL_DUE;
-    }
-}
-
-static bool may_attach(struct job_group *group, struct job_group *parent)
-{
-    /* A job that is being stopped must not pass for a part of one that runs on. */
-    return group != NULL && !job_group_is_at_or_below(parent, group) &&
-           (group->plan.phase == STOP_RUNS || job_group_top(parent)->plan.phase != STOP_RUNS);
-}
 
 /* ---- children ---- */
 
@@ -110,8 +96,8 @@ static bool link_child(void *arg, pid_t child)
         break;
     }
     group = job_groups_add(pass->groups, row.group, row.session, now_ms);
-    if (may_attach(group, pass->parent) && group->link_serial != pass->search->serial) {
-        attach(group, pass->parent);
+    if (group != NULL && group->link_serial != pass->search->serial &&
+        job_group_attach(group, pass->parent)) {
         group->link_serial = pass->search->serial;
         pass->has_gained = true;
     }
@@ -149,7 +135,7 @@ static bool link_descendants(const struct job_search *search, struct job_groups 
 {
     bool has_gained = false;
     for (struct job_group *group = groups->first; group != NULL; group = group->next) {
-        if (group->life >= GROUP_ENDED || !job_group_is_strict(group)) {
+        if (group->is_process || group->life >= GROUP_ENDED || !job_group_is_strict(group)) {
             continue;
         }
         const struct census_part members = census_group(&search->census, group->session, group->id);
@@ -260,11 +246,7 @@ static bool adopt_group(struct job_groups *groups, struct job_group *parent,
     bool runs = !are_zombies(members) || (job_find_member(id, &member) == JOB_RUNS && member != 0);
     struct job_group *group =
         runs ? job_groups_add(groups, id, parent->session, clock_boottime_ms()) : NULL;
-    if (!may_attach(group, parent)) {
-        return job_is_empty(id);
-    }
-    attach(group, parent);
-    return true;
+    return job_group_attach(group, parent) || job_is_empty(id);
 }
 
 /* Makes groups of the session of `parent` its workers: all that belong to no job, or only the new orphans. */
@@ -298,13 +280,14 @@ static bool adopt_orphans(const struct job_search *search, struct job_groups *gr
     DL_FOREACH2(groups->first, group, next)
     {
         forget_ended_session(&search->census, group);
-        if (group->session > 0 && job_group_is_strict(group) && has_fresh_loss(search, group)) {
+        if (!group->is_process && group->session > 0 && job_group_is_strict(group) &&
+            has_fresh_loss(search, group)) {
             has_gained |= adopt(search, groups, group, false /* takes_all */);
         }
     }
     DL_FOREACH2(groups->first, group, next)
     {
-        if (group->id == group->session && job_group_is_strict(group)) {
+        if (!group->is_process && group->id == group->session && job_group_is_strict(group)) {
             has_gained |= adopt(search, groups, group, true /* takes_all */);
         }
     }
@@ -348,8 +331,8 @@ static void release_daemons(const struct job_search *search, struct job_groups *
 {
     uint64_t now_ms = clock_boottime_ms();
     for (struct job_group *group = groups->first; group != NULL; group = group->next) {
-        if (group->parent != NULL && group->id == group->session &&
-            job_group_top(group)->plan.phase == STOP_RUNS && is_daemon(search, group, now_ms)) {
+        if (!group->is_process && group->parent != NULL && group->id == group->session &&
+            !job_group_is_stopping(group) && is_daemon(search, group, now_ms)) {
             group->parent = NULL;
             group->alone_ms = 0;
         }
@@ -364,7 +347,7 @@ static bool note_ends(const struct job_search *search, struct job_groups *groups
     bool has_strict = false;
     for (struct job_group *group = groups->first; group != NULL; group = group->next) {
         bool is_strict = job_group_is_strict(group);
-        bool is_stopping = job_group_top(group)->plan.phase != STOP_RUNS;
+        bool is_stopping = job_group_is_stopping(group);
         has_strict = has_strict || is_strict;
         if (group->parent != NULL && is_stopping) {
             group->link_serial = search->serial + 1; /* The search that follows must not move it. */
@@ -379,6 +362,7 @@ static bool note_ends(const struct job_search *search, struct job_groups *groups
 bool job_search_run(struct job_search *search, struct job_groups *groups)
 {
     if (!note_ends(search, groups)) {
+        search->is_whole = true;
         return false;
     }
     const struct census unused = search->previous;
@@ -392,6 +376,8 @@ bool job_search_run(struct job_search *search, struct job_groups *groups)
         gains++;
         is_whole = census_take(&search->census);
     }
+    search->is_whole = is_whole;
+    bool has_new_process = job_family_search(&search->census, groups);
     if (is_whole) {
         release_daemons(search, groups);
     }
@@ -401,7 +387,7 @@ bool job_search_run(struct job_search *search, struct job_groups *groups)
         }
     }
     job_groups_prune(groups);
-    return gains > 0;
+    return gains > 0 || has_new_process;
 }
 
 /* True if the group or one between it and `top` may be a daemon. */

@@ -26,9 +26,10 @@ struct job_search {
     uint64_t serial; /* counts the searches */
     struct census census;
     struct census previous;
+    bool is_whole; /* the last search has seen all processes that it needed */
 };
 
-/* Updates the links between the groups, notes which groups are spent, and prunes them. Returns true if a job may have
+/* Updates the links between the groups, also of families (job_family.h), notes which groups are spent, and prunes them. Returns true if a job may have
  * gained a group. */
 bool job_search_run(struct job_search *search, struct job_groups *groups);
 

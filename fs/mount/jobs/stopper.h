@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Signals the jobs of a job table, when stop_plan.h says so. Runs in the supervisor.
+ * Pauses and signals the jobs of a job table, when stop_plan.h says so. Runs in the supervisor.
  */
 #pragma once
 
+#include "fs/mount/jobs/job_pauses.h"
 #include "fs/mount/jobs/job_search.h"
 #include "fs/mount/jobs/job_table.h"
 
@@ -12,7 +13,9 @@ struct known_slot {
     struct job_group *group; /* NULL unless the slot was TAKEN or STOPPING at the last look */
     uint32_t serial;
     bool is_strict;
-    bool is_unsure; /* the last search could not tell whether the job has a worker */
+    struct job_file file;
+    uint64_t heirs_ms; /* of the last search for its heirs, or 0 */
+    bool is_unsure;    /* the last search could not tell whether the job has a worker */
 };
 
 /* Starts zeroed, apart from `table`. It is too large for a stack. */
@@ -20,8 +23,12 @@ struct stopper {
     struct job_table *table;
     struct job_groups groups;
     struct job_search search;
+    struct job_pauses pauses;
     uint64_t search_due_ms;
-    uint64_t read_ms; /* the time that was taken before the slots were last read */
+    uint64_t read_ms;        /* the time that was taken before the slots were last read */
+    uint64_t lease_until_ms; /* as of that read */
+    bool
+        may_have_heirs; /* the last search may have missed one, so no family is known to have ended */
     bool has_lost_server;
     bool is_watched; /* a living job depends on the watchdog */
     uint32_t count;  /* no later slot has a group */

@@ -114,7 +114,7 @@ static int take_read_end(struct watchdog *watchdog)
     return open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 }
 
-bool watchdog_tie(struct watchdog *watchdog, struct watchdog_tie *tie, pid_t group)
+bool watchdog_tie(struct watchdog *watchdog, struct watchdog_tie *tie, pid_t target)
 {
     if (tie->generation != 0) {
         return true;
@@ -125,7 +125,7 @@ bool watchdog_tie(struct watchdog *watchdog, struct watchdog_tie *tie, pid_t gro
     }
     *tie = (struct watchdog_tie){.generation = watchdog->generation, .fd = fd};
     /* A spare end still has its last owner, so it must not be armed if F_SETOWN fails. */
-    if (fcntl(fd, F_SETOWN, -group) != 0 || fcntl(fd, F_SETSIG, SIGKILL) != 0 ||
+    if (fcntl(fd, F_SETOWN, target) != 0 || fcntl(fd, F_SETSIG, SIGKILL) != 0 ||
         fcntl(fd, F_SETFL, O_ASYNC) != 0) {
         watchdog_untie(watchdog, tie);
     }

@@ -42,8 +42,8 @@ void watchdog_move(struct watchdog *watchdog, uint64_t at_ms);
 /* True if the tied groups have got SIGKILL. */
 bool watchdog_has_fired(const struct watchdog *watchdog);
 
-/* Ties the group that has this id now, unless `tie` is in use. Returns false if there is no child or no descriptor. */
-bool watchdog_tie(struct watchdog *watchdog, struct watchdog_tie *tie, pid_t group);
+/* Ties the process or group that `target` names now, as for kill(2), unless `tie` is in use. Returns false if there is no child or no descriptor. */
+bool watchdog_tie(struct watchdog *watchdog, struct watchdog_tie *tie, pid_t target);
 void watchdog_untie(struct watchdog *watchdog, struct watchdog_tie *tie);
 
 /* Ends the child. Groups that are still tied get SIGKILL. */

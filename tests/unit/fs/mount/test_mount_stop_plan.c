@@ -18,8 +18,10 @@ static struct stop_facts facts;
 static void begin(bool is_strict)
 {
     plan = (struct stop_plan){0};
-    facts = (struct stop_facts){
-        .lease_until_ms = LEASE_MS, .timeout_ms = TIMEOUT_MS, .is_strict = is_strict};
+    facts = (struct stop_facts){.lease_until_ms = LEASE_MS,
+                                .timeout_ms = TIMEOUT_MS,
+                                .is_strict = is_strict,
+                                .pause = PAUSE_REFUSED};
 }
 
 static enum stop_action step_at(uint64_t now_ms)
@@ -28,7 +30,56 @@ static enum stop_action step_at(uint64_t now_ms)
     return stop_plan_step(&plan, &facts);
 }
 
-TEST(a_job_gets_sigterm_at_the_end_of_the_lease_and_sigkill_at_seven_eighths)
+static void begin_pause(void)
+{
+    begin(true);
+    facts.pause = PAUSE_PENDING;
+    assert_int_equal(step_at(LEASE_MS), STOP_PAUSE);
+}
+
+static void complete_pause(void)
+{
+    begin_pause();
+    facts.pause = PAUSE_HOLDS;
+    assert_int_equal(step_at(LEASE_MS + 1), STOP_WAIT);
+}
+
+TEST(a_paused_job_waits_without_a_limit_and_goes_on_with_its_lease)
+{
+    complete_pause();
+    assert_int_equal(step_at(10 * KILL_MS), STOP_WAIT);
+    assert_int_equal(stop_plan_next_ms(&plan, &facts), STOP_NEVER);
+    assert_int_equal(stop_plan_watchdog_ms(&plan, &facts), STOP_NEVER);
+    facts.lease_until_ms = 11 * KILL_MS;
+    assert_int_equal(step_at(10 * KILL_MS), STOP_RESUME);
+    assert_int_not_equal(stop_plan_watchdog_ms(&plan, &facts), STOP_NEVER);
+}
+
+TEST(a_pause_that_is_incomplete_at_seven_eighths_kills)
+{
+    begin_pause();
+    assert_int_equal(stop_plan_watchdog_ms(&plan, &facts), WATCHDOG_MS);
+    assert_int_equal(stop_plan_next_ms(&plan, &facts), KILL_MS);
+    assert_int_equal(step_at(KILL_MS - 1), STOP_WAIT);
+    assert_int_equal(step_at(KILL_MS), STOP_SEND_KILL);
+}
+
+TEST(a_paused_job_ends_without_sigterm)
+{
+    complete_pause();
+    facts.is_unmounting = true;
+    assert_int_equal(step_at(LEASE_MS + 2), STOP_SEND_KILL);
+    complete_pause();
+    facts.lease_until_ms = STOP_LEASE_GONE_MS;
+    assert_int_equal(step_at(LEASE_MS + 2), STOP_SEND_KILL);
+    assert_int_equal(plan.reason, STOP_FOR_SESSION);
+    begin_pause();
+    facts.pause = PAUSE_SIGNALLED;
+    assert_int_equal(step_at(LEASE_MS + 2), STOP_SEND_KILL);
+    assert_int_equal(plan.reason, STOP_FOR_SIGNAL);
+}
+
+TEST(a_job_that_cannot_be_paused_gets_sigterm_at_the_end_of_the_lease_and_sigkill_at_seven_eighths)
 {
     begin(true);
     assert_int_equal(step_at(LEASE_MS - 1), STOP_WAIT);
@@ -135,7 +186,7 @@ TEST(the_watchdog_fires_between_sigkill_and_the_end_of_the_session)
     assert_int_equal(stop_plan_watchdog_ms(&plan, &facts), STOP_NEVER);
 }
 
-TEST(without_the_option_only_a_shutdown_signals_and_nothing_kills)
+TEST(for_a_lock_that_makes_no_job_only_a_shutdown_signals_and_nothing_kills)
 {
     begin(false);
     facts.is_unmounting = true;

@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Stands in for common/host/pause.c. A round takes effect a while after it has begun, when its list may be outdated.
+ */
+#include "tests/jobs/world.h"
+
+#include <signal.h>
+
+static enum pause_state hold(struct proc *proc)
+{
+    if (proc->state != PROC_RUNS || proc->signal == SIGKILL) {
+        return PAUSE_HOLDS;
+    }
+    if (world.refuses_tracing) {
+        return PAUSE_REFUSED;
+    }
+    if (proc->exec_until_us > world.now_us) {
+        return PAUSE_PENDING;
+    }
+    if (!proc->is_paused) {
+        trace("  %d is paused", proc->pid);
+        rules_check_pause(proc);
+        proc->is_paused = true;
+    }
+    return proc->signal == SIGTERM ? PAUSE_SIGNALLED : PAUSE_HOLDS;
+}
+
+void tracer_answer(void)
+{
+    world.trace_us = NEVER;
+    FOR_EACH_PROC(proc)
+    {
+        if (world.rows[proc->pid].is_asked) {
+            world.rows[proc->pid].answer = hold(proc);
+        } else if (proc->is_paused) {
+            trace("  %d goes on", proc->pid);
+            proc->is_paused = false;
+        }
+    }
+}
+
+void pause_collect(struct pause *pause)
+{
+    if (pause->is_asking && world.trace_us == NEVER) {
+        pause->is_asking = false;
+        for (size_t i = 0; i < PROCS_MAX; i++) {
+            world.rows[i].state = world.rows[i].answer;
+        }
+    }
+}
+
+enum pause_state pause_state_of(const struct pause *pause, pid_t pid)
+{
+    (void)pause;
+    return world.rows[pid].is_asked ? world.rows[pid].state : PAUSE_PENDING;
+}
+
+bool pause_ask(struct pause *pause, const pid_t *pids, size_t count)
+{
+    bool is_listed[PROCS_MAX] = {false};
+    if (pause->is_asking) {
+        return false;
+    }
+    for (size_t i = 0; i < count; i++) {
+        is_listed[pids[i]] = true;
+    }
+    for (pid_t pid = 0; pid < PROCS_MAX; pid++) {
+        world.rows[pid].state = pause_state_of(pause, pid);
+        world.rows[pid].is_asked = is_listed[pid];
+    }
+    pause->is_asking = true;
+    world.trace_us = world.now_us + (world.load == LOAD_SUPERVISOR ? draw(100 * MS) : draw(2 * MS));
+    return true;
+}
+
+void pause_close(struct pause *pause)
+{
+    (void)pause;
+}
