@@ -38,7 +38,6 @@ services:
     stop_grace_period: 30s
     environment:
       QUORUMFS_SERVERS: replica1,replica2,replica3
-      QUORUMFS_OPTIONS: stop_jobs,session_timeout=60,publish_after=300
     secrets: [mount.key]
     devices: [/dev/fuse]
     cap_add: [SYS_ADMIN, SYS_PTRACE, LINUX_IMMUTABLE]

@@ -9,7 +9,7 @@ theme:
   highlightjs: false # It would come from another site.
 plugins:
   - search:
-      separator: '[^A-Za-z0-9_]+' # A name such as stop_jobs is one word, also in a list of options.
+      separator: '[^A-Za-z0-9_]+' # A name such as session_timeout is one word, also in a list of options.
 nav:
   - Start:
       - Overview: README.md

@@ -48,8 +48,8 @@ become()
     start_replica 4
     on 1 standby-add "s/standby:2888/127.0.0.1:${PEER_PORTS[4]}/"
     ctl 1 create --lifetime lock /locks
-    OPTIONS='-o soft,stop_jobs,timeo=2' mount_tree a 1
-    OPTIONS='-o soft,stop_jobs,timeo=2' mount_tree b 2
+    OPTIONS='-o soft,timeo=2' mount_tree a 1
+    OPTIONS='-o soft,timeo=2' mount_tree b 2
     in_background write_on
     writer=$!
     wait_for 20 has_lines "$T/acknowledged" 5

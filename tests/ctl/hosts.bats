@@ -20,18 +20,18 @@ all_list()
 @test "the list, the status and the metrics show the options of mounts, and a reload or remount names unused ones" {
     needs_fuse
     start_ensemble 3
-    OPTIONS='-o name=web1,stop_jobs,session_timeout=60' mount_tree a 1
-    OPTIONS='-o name=web1' mount_tree b 1
-    grep -x 'options stop_jobs,session_timeout=60' "$T/a/.quorumfs/status"
+    OPTIONS='-o name=web1,sync,session_timeout=20' mount_tree a 1
+    OPTIONS='-o name=web1,stop_jobs,session_timeout=60' mount_tree b 1
+    grep -x 'options sync,session_timeout=20' "$T/a/.quorumfs/status"
     grep -x 'options defaults' "$T/b/.quorumfs/status"
-    grep -x 'quorumfs_mount_info{.*,options="stop_jobs,session_timeout=60"} 1' "$T/a/.quorumfs/metrics"
-    grep -x 'quorumfs_mount_stops_jobs{.*} 0' "$T/b/.quorumfs/metrics"
-    all_list '[.hosts[].mount_options | sort] == [["defaults", "stop_jobs,session_timeout=60"]]'
-    run -0 "$QUORUMFS_BIN/quorumfs" -o remount,stop_jobs none "$T/b"
-    matches "$output" "*a remount leaves 'stop_jobs' unused*"
+    grep -x 'quorumfs_mount_info{.*,options="sync,session_timeout=20"} 1' "$T/a/.quorumfs/metrics"
+    grep -x 'quorumfs_mount_stops_jobs{.*} 1' "$T/b/.quorumfs/metrics"
+    all_list '[.hosts[].mount_options | sort] == [["defaults", "sync,session_timeout=20"]]'
+    run -0 "$QUORUMFS_BIN/quorumfs" -o remount,sync none "$T/b"
+    matches "$output" "*a remount leaves 'sync' unused*"
     umount --lazy "$T/b"
-    all_list '[.hosts[].mount_options] == [["stop_jobs,session_timeout=60"]]'
-    ctl 2 hosts | grep -E '^web1 .* connected +- +- +stop_jobs,session_timeout=60$'
+    all_list '[.hosts[].mount_options] == [["sync,session_timeout=20"]]'
+    ctl 2 hosts | grep -E '^web1 .* connected +- +- +sync,session_timeout=20$'
 
     printf '%s\n' "SERVERS=unix:$T/1/sock" "MOUNTPOINT=$T/c" OPTIONS=timeo=5 >"$T/settings"
     mkdir "$T/c"
@@ -42,9 +42,9 @@ all_list()
     "$QUORUMFS_BIN/quorumfs" --reload "$holder"
     has_mounted_twice() { [ "$(grep -c event=mounted "$T/c.log")" = 2 ]; }
     wait_for 20 has_mounted_twice
-    echo OPTIONS=timeo=5,stop_jobs >>"$T/settings"
+    echo OPTIONS=timeo=5,sync >>"$T/settings"
     "$QUORUMFS_BIN/quorumfs" --reload "$holder"
-    wait_for 20 grep 'event=setting_unused name=OPTIONS file=timeo=5,stop_jobs running=timeo=5 ' "$T/c.log"
+    wait_for 20 grep 'event=setting_unused name=OPTIONS file=timeo=5,sync running=timeo=5 ' "$T/c.log"
     not grep -E 'setting_unused name=(SERVERS|MOUNTPOINT|OPTIONS file=timeo=5 )' "$T/c.log"
 }
 

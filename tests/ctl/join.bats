@@ -44,18 +44,18 @@ start()
 
 # bats file_tags=large
 
-@test "a new mount file limits open files, and join accepts any other limit" {
-    local needed=key=$ETC/host.key,stop_jobs,session_timeout=60
+@test "a new mount file names only the key, and join accepts further options" {
+    local needed=key=$ETC/host.key
     start
     q 1 key add narrow --read-only | q 3 join --key - host1 /srv/q
-    on_host 3 grep -x "OPTIONS=$needed,publish_after=300" $ETC/mounts/q
-    on_host 3 grep '^options .*publish_after=300' /srv/q/.quorumfs/status
-    for options in "$needed" "$needed,publish_after=30" "publish_after=5,$needed"; do
+    on_host 3 grep -x "OPTIONS=$needed" $ETC/mounts/q
+    on_host 3 grep -x 'options defaults' /srv/q/.quorumfs/status
+    for options in "$needed,stop_jobs,session_timeout=60,publish_after=300" "publish_after=5,$needed"; do
         on_host 3 sed -i "s|^OPTIONS=.*|OPTIONS=$options|" $ETC/mounts/q
         q 3 join host1 /srv/q
         on_host 3 grep -x "OPTIONS=$options" $ETC/mounts/q
     done
-    for options in publish_after=300 "${needed/,stop_jobs/},publish_after=300" "$needed,publish_after=300,ro"; do
+    for options in publish_after=300 key=/other.key "$needed,ro"; do
         on_host 3 sed -i "s|^OPTIONS=.*|OPTIONS=$options|" $ETC/mounts/q
         fails 1 '*exists and differs*' q 3 join host1 /srv/q
     done
@@ -91,7 +91,7 @@ start()
     echo '#!/bin/sh' >"$T/bin/systemctl"
     fails 1 '*is not mounted*' join_web --timeout 1 host1 /srv/q
     on_host 2 quorumfs -o key=$ETC/host.key host1 /srv/q 3>&- 8>&-
-    fails 1 '*without stop_jobs*' join_web host1 /srv/q
+    join_web host1 /srv/q
     on_host 2 sh -c 'rm -r /run/systemd; pids=$(pgrep ^quorumfs); kill -STOP $pids; kill -KILL $pids'
     wait_for 20 not on_host 2 ls /srv/q
     join_web host1 /srv/q

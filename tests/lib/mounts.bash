@@ -56,11 +56,11 @@ own_replicas()
     setup() { ensemble_setup && export_folders; }
 }
 
-# mount_with NAME ARGUMENT...: mounts at $T/NAME with exactly these arguments. PROGRAM replaces quorumfs.
+# mount_with NAME ARGUMENT...: mounts at $T/NAME with these arguments, and $SHORT_SESSION. PROGRAM replaces quorumfs.
 mount_with()
 {
     is_mounted "$1" || mkdir -p "$T/$1" # stat of a dead mount fails
-    "${PROGRAM:-$QUORUMFS_BIN/quorumfs}" -f "${@:2}" "$T/$1" >>"$T/$1.log" 2>&1 </dev/null 3>&- 8>&- &
+    "${PROGRAM:-$QUORUMFS_BIN/quorumfs}" -f -o "$SHORT_SESSION" "${@:2}" "$T/$1" >>"$T/$1.log" 2>&1 </dev/null 3>&- 8>&- &
     mount_comes "$1" $!
 }
 

@@ -132,7 +132,7 @@ at_host()
 mount_at()
 {
     mkdir -p "$T/$2"
-    nsenter --net="/run/netns/$NETNS-$1" "$QUORUMFS_BIN/quorumfs" -f -o "$4" "$3" "$T/$2" \
+    nsenter --net="/run/netns/$NETNS-$1" "$QUORUMFS_BIN/quorumfs" -f -o "$SHORT_SESSION,$4" "$3" "$T/$2" \
         >>"$T/$2.log" 2>&1 </dev/null 3>&- 8>&- &
     mount_comes "$2" $!
 }

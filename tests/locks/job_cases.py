@@ -213,9 +213,9 @@ def await_search(host, near):
 
 
 def run_batch(world, numbered):
-    hosts = {'calm': world.host('calm', 1, 'stop_jobs,session_timeout=600'),
-             'mount-stop': world.host('stopped', 1, 'stop_jobs,session_timeout=600'),
-             'cut': world.host('cut', 1, 'stop_jobs,session_timeout=8', is_remote=True)}
+    hosts = {'calm': world.host('calm', 1, 'session_timeout=600'),
+             'mount-stop': world.host('stopped', 1, 'session_timeout=600'),
+             'cut': world.host('cut', 1, 'session_timeout=8', is_remote=True)}
     locks = f'{world.near.root}/locks'
     cases = []
     for number, values in numbered:

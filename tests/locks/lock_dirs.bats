@@ -18,10 +18,20 @@ setup()
 # job SCRIPT ARGUMENT...: runs the script in its own process group.
 job() { setsid -w sh -ec "$@"; }
 
+# start_holder FIRST LAST: starts a job in the lock directory, and returns when it has run FIRST. end_holder makes it run LAST.
+start_holder()
+{
+    mkfifo "$T/end"
+    in_background job "cd \$A/locks; $1; : >\$T/held; read -r _ <\$T/end; $2"
+    HOLDER=$!
+    wait_for 20 test -e "$T/held"
+}
+
+end_holder() { echo >"$T/end" && wait "$HOLDER"; }
+
 @test "other jobs on any host get EBUSY from a lock, but can remove its files" {
     prints lock znode "$B/locks" lifetime
-    mkdir -p "$A/locks/l/d"
-    touch "$A/locks/l/"{a,b} "$A/file"
+    start_holder 'mkdir -p l/d; touch l/a l/b ../file' 'flock l/own true; mv l aside; rm -r aside'
     sync "$B"
     python <<'PYTHON'
 os.setpgid(0, 0)
@@ -41,14 +51,12 @@ for mount in A, B:
     os.rmdir('mine')
     sync(A, B)
 PYTHON
-    flock "$A/locks/l/own" true
-    mv "$A/locks/l" "$A/locks/aside"
-    rm -r "$A/locks/aside"
+    end_holder
 }
 
 # bats test_tags=large
 @test "only its job removes, renames or replaces a lock that is a file, a symlink or a hard link" {
-    (cd "$A/locks" && set -C && echo 1 >file && ln -s 1 symlink && echo 1 >new && ln new link && rm new && touch a b)
+    start_holder 'set -C; echo 1 >file; ln -s 1 symlink; echo 1 >new; ln new link; rm new; touch a b' 'mv link aside; rm aside'
     sync "$B"
     python <<'PYTHON'
 os.setpgid(0, 0)
@@ -65,8 +73,7 @@ PYTHON
     ctl 1 rm -r /locks/file
     ctl 1 rm -r /locks/symlink
     sync "$A"
-    mv "$A/locks/link" "$A/locks/aside"
-    rm "$A/locks/aside"
+    end_holder
     job 'cd "$0"; set -C; echo >new; ln new link; rm new' "$A/locks"
     [ ! -e "$A/locks/link" ]
     prints '' ls "$A/locks"

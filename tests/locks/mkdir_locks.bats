@@ -11,7 +11,7 @@ UUTILS=/usr/lib/cargo/bin/coreutils/mkdir
 
 setup()
 {
-    OPTIONS='-o stop_jobs' mounts_setup
+    mounts_setup
     mkdir "$A/locks"
     set_znode "$A/locks" lifetime lock
     sync "$B"

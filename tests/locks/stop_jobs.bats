@@ -23,7 +23,7 @@ play()
         setsid sh -c '"$@"; exit' sh python3 -B "$BATS_TEST_DIRNAME/stop_jobs.py" "$1" 3>&- 8>&-
 }
 
-@test "a cut and a crash end the holders of locks, and no other process" {
+@test "a cut pauses the holders of locks, a crash ends them, and no other process notices" {
     play only_holders
 }
 
@@ -35,12 +35,12 @@ play()
     play stop_in_order
 }
 
-@test "without the option, a stop signals no job and logs each one" {
-    play stop_without_option
+@test "a stop signals no holder whose lock makes no job, and logs each one" {
+    play stop_spares_others
 }
 
 @test "so does a crash of the serving process" {
-    play crash_without_option
+    play crash_spares_others
 }
 
 @test "a killed session kills its jobs, a broken lock does not, and the log names all of them" {

@@ -7,7 +7,7 @@ load ../lib/mounts
 
 own_replicas
 
-JOINED=stop_jobs,session_timeout=60
+JOINED=session_timeout=60
 
 start_script() { in_background python3 -S "$BATS_TEST_DIRNAME/outage.py" "$@"; }
 

@@ -152,7 +152,7 @@ def many_descriptors(world):
 
 
 def quiet_supervisor(world):
-    host, _ = enter(world, f'{PATIENT},stop_jobs')
+    host, _ = enter(world, PATIENT)
     jobs = [Job(host, f'locks/{number}', MKDIR + 'exec sleep 1000') for number in range(20)]
     wait_until(lambda: guarded_groups(host) == len(jobs), 'all jobs have their locks')
 

@@ -65,21 +65,25 @@ application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
 
 has_logged() { podman logs "$1" 2>&1 | grep -F "$2"; }
 
-# job_stops_in_a_cut REPLICA...: a locked job in a container of its own gets SIGTERM when these replicas stop answering. The
-# session of the manifests is too long for a test, so the caller has shortened it.
+# job_stops_in_a_cut REPLICA...: a locked job in a container of its own is paused when these replicas stop answering. The
+# default session is too long for a test, so the caller has shortened it.
 job_stops_in_a_cut()
 {
     podman exec "$1" quorumctl create --lifetime lock /locks
     in_application 'sync /q/tree'
     podman run -d --name job --network none -v /mnt/quorumfs:/q:rslave "$IMAGE" flock /q/tree/locks/job \
-        sh -c 'trap "echo stopped; exit" TERM; echo works; sleep 1000 & wait'
+        sh -c 'echo works; sleep 1000 & wait'
     wait_for 30 has_logged job works
     not in_application 'flock -n /q/tree/locks/job true'
     podman kill --signal STOP "$@"
-    wait_for 60 has_logged job stopped
+    wait_for 60 on_host grep 'tracing stop' "/proc/$(podman inspect -f '{{.State.Pid}}' job)/status"
 }
 
-shorten_session() { sed 's/stop_jobs,session_timeout=60/stop_jobs,session_timeout=12/' "$1"; }
+shorten_session()
+{
+    # shellcheck disable=SC2016 # Kubernetes expands it
+    sed 's/name=$(NODE)/&,session_timeout=12/; s/^\( *\)QUORUMFS_SERVERS: .*/&\n\1QUORUMFS_OPTIONS: session_timeout=12/' "$1"
+}
 
 @test "compose: another container uses the mount, also after the mount's container or a replica was replaced; a cut stops a locked job" {
     shorten_session "$FILES/compose.yaml" >compose.yaml

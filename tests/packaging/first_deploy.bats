@@ -27,7 +27,7 @@ setup_file()
     walk 345678
     walk 3 # It can be repeated.
     wait_for 20 answers hello
-    prints 3 type_at 1 'quorumctl hosts | grep -c stop_jobs'
+    prints 3 type_at 1 'quorumctl --json hosts | grep -o defaults | wc -l'
 }
 
 @test "the commands of the other guides work on these hosts" {
@@ -118,14 +118,14 @@ setup_file()
 }
 
 # Like cron, these units leave their jobs running. A job needs two seconds to end.
-@test "without stop_jobs, a shutdown ends the jobs before it frees their locks, but a restart of the mount does not touch them" {
-    at 2 sh -c 'sed -i s/,stop_jobs// /etc/quorumfs/mounts/q && systemctl restart quorumfs@q'
+@test "a shutdown ends all holders before it frees their locks, but a restart of the mount does not touch one that is no job" {
+    at 2 sh -c 'mkdir /mnt/q/nodes && setfattr -n user.znode.lifetime -v job /mnt/q/nodes'
     at 2 tee /srv/admin/job <<'SCRIPT'
 cd /srv/admin && exec 2>/dev/null
 trap 'sleep 2; rm "runs-$1"; exit' TERM
 case $1 in
 file) exec 9>/mnt/q/locks/file && flock 9 ;;
-*) mkdir "/mnt/q/locks/$1" ;;
+*) mkdir "/mnt/q/nodes/$1" ;;
 esac && touch "runs-$1"
 while :; do sleep 1; done
 SCRIPT
@@ -139,7 +139,7 @@ SCRIPT
     # This unit stops after the mount, and keeps systemd from killing the jobs.
     at 2 systemd-run -p Before=quorumfs@q.service -p ExecStop="sh -c 'until [ -e /srv/admin/judged ]; do sleep 1; done'" sleep infinity
     shut_down 2 3>&- &
-    wait_for 60 at 1 setsid -w mkdir /mnt/q/locks/dir
+    wait_for 60 at 1 setsid -w mkdir /mnt/q/nodes/dir
     not runs dir
     at 1 setsid -w flock -w 60 /mnt/q/locks/file true
     not runs file

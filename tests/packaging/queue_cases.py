@@ -175,7 +175,7 @@ def wrong_usage(_):
 
 def troubles(world):
     """A local lock for each job shows an overlap. The first try of a job `hang...` never ends."""
-    hosts = [world.host(name, 1, 'stop_jobs,session_timeout=16', is_remote=True) for name in ('a', 'b')] * 2
+    hosts = [world.host(name, 1, 'session_timeout=16', is_remote=True) for name in ('a', 'b')] * 2
     workers = {}
     os.environ.update(TRIES='99', RETRY_SECONDS='0')
     os.mkdir(f'{T}/done')

@@ -13,7 +13,7 @@ load ../lib/machines
 load ../lib/recipes
 
 SOCKET=unix:/run/quorumfs/quorumd.sock
-OPTIONS=stop_jobs,session_timeout=60
+OPTIONS=session_timeout=60
 USERS=(plain late session bound locked unguarded other)
 
 setup_file()

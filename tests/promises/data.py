@@ -235,12 +235,10 @@ def half_of(random, count):
 
 
 def random_options(random, path):
-    """Each option is on for half of the hosts. Four hosts have all combinations of stop_jobs and the session."""
+    """Each option is on for half of the hosts."""
     choices = [('publish_after=1', 'rw'), ('hard', 'timeo=3'), ('no_name_cache', 'rw'),
-               (f'mirror={logs_of(path)}/mirror{{0}},mirror_private', 'rw')]
+               (f'mirror={logs_of(path)}/mirror{{0}},mirror_private', 'rw'), (f'session_timeout={SHORT}', f'session_timeout={LONG}')]
     columns = [[on if is_on else off for is_on in half_of(random, HOSTS)] for on, off in choices]
-    sessions = [f'{stops}session_timeout={seconds}' for stops in ('stop_jobs,', '') for seconds in (SHORT, LONG)]
-    columns.append(random.sample(sessions * -(-HOSTS // 4), HOSTS))
     return [','.join(word for word in words if word != 'rw').format(number) for number, words in enumerate(zip(*columns))]
 
 
@@ -248,7 +246,7 @@ def excludes(job, troubles):
     """True if the manual promises that no other job runs under the lock meanwhile."""
     if job.lock == 'quorumctl':
         return 'pause' not in troubles
-    return job.lock != 'none' and 'stop_jobs' in job.host.options
+    return job.lock != 'none'
 
 
 def start_jobs(world, hosts, path, random):
@@ -269,7 +267,7 @@ def play(world, path, random, troubles):
     os.makedirs(logs_of(path))
     os.mkdir(f'{world.near.root}/{path}')
     make_locks(world, f'{path}/locks')
-    healthy = world.host('healthy', 3, f'{PATIENT},stop_jobs')
+    healthy = world.host('healthy', 3, PATIENT)
     hosts = [world.host(f'w{number}', number % 3 + 1, options, is_remote=True)
              for number, options in enumerate(random_options(random, path))]
     jobs = start_jobs(world, hosts, path, random)

@@ -8,7 +8,7 @@ Only the exit status and the tree count:
    first write. The mount must then have logged the file's path, and counted the loss.
 2. The safe forms have no such excuse.
 3. No script destroys the good file.
-4. With stop_jobs, an outage that the session outlasts fails no script.
+4. An outage that the session outlasts fails no script.
 
 DATA_SCRIPT_TROUBLES='cut full_quota' names the troubles; DATA_SCRIPTS says how many scripts run on each host at most.
 """
@@ -28,9 +28,9 @@ from world import BIN, PATIENCE, T, error_of, read, sync, wait_until, write
 NEEDS_SMALL_DISK = True
 SCRIPTS_MAX = int(os.environ.get('DATA_SCRIPTS', 100))
 OLD, NEW = b'old and good\n', b'new ' * 1500 + b'end\n'
-OUTAGE_SECONDS = 14  # longer than a call waits without stop_jobs
+OUTAGE_SECONDS = 14  # longer than timeo
 FULL_SECONDS = 6  # longer than an exit waits on the hasty host
-HASTY, PATIENT = 'session_timeout=8,timeo=4', 'stop_jobs,session_timeout=120'
+HASTY, PATIENT = 'session_timeout=8,timeo=4', 'session_timeout=120'
 PHASES = 'start', 'open', 'write'
 PLAYS = itertools.count()
 

@@ -229,15 +229,12 @@ static void show_name(const struct mount_option *option, const void *field, stru
 #define VALUE(field) FIELD(field), .has_value = true
 #define GIVEN(field) .given_at = offsetof(struct mount_options, field)
 
-/* --help and `quorumctl hosts` keep this order. A long list is cut off there, so the options of locks come first. */
+/* --help and `quorumctl hosts` keep this order. */
 static const struct mount_option table[] = {
     {"key", take_text, VALUE(key_file),
      .help = "  key=FILE               the key of this host, from 'quorumctl key add'\n"},
     {"ro", take_flag, FIELD(read_only), .off = "rw",
      .help = "  ro, rw                 read only; read and write (default)\n"},
-    {"stop_jobs", take_flag, FIELD(stop_jobs), .show = show_flag,
-     .help = "  stop_jobs              end a job before it loses a lock in a directory with\n"
-             "                         the lifetime 'lock'\n"},
     {"hard", take_flag, FIELD(hard), GIVEN(hard_given), .preset = "hard", .off = "soft",
      .show = show_flag,
      .help = "  hard, soft             hard (default) waits through an outage; soft gives up\n"
@@ -277,11 +274,11 @@ static const struct mount_option table[] = {
     {"versions", take_choice, VALUE(versions_off), .on = "off", .off = "on", .show = show_choice,
      .help = "  versions=on|off        whether readers keep the old content of a file that is\n"
              "                         emptied and rewritten (default on)\n"},
-    {"session_timeout", take_seconds, VALUE(session_timeout_ms),
+    {"session_timeout", take_seconds, VALUE(session_timeout_ms), .preset = "session_timeout=60",
      .min = SESSION_TIMEOUT_MS_MIN / 1000u, .max = SESSION_TIMEOUT_MS_MAX / 1000u,
      .show = show_seconds,
      .help = "  session_timeout=S      end the session after S seconds without contact\n"
-             "                         (default 10)\n"},
+             "                         (default 60)\n"},
     {"timeo", take_seconds, VALUE(timeo_ms), .preset = "timeo=10", .min = 1, .max = DAY_S,
      .show = show_seconds,
      .help = "  timeo=S                calls that give up do so after S seconds without a\n"
@@ -309,6 +306,7 @@ static const struct mount_option table[] = {
      .help = "  fsname=NAME            name of the source in /proc/mounts\n"},
     {"log", take_text, VALUE(log), .help = "  log=FILE               append log lines to FILE\n"},
     {"remount", take_flag, FIELD(remount)},
+    {"stop_jobs", .take = ignore}, /* Every mount does that, but mount files may still name it. */
 
     /* For the kernel. The defaults are those of libfuse. */
     {"nosuid", take_kernel_flag, .kernel_flag = MS_NOSUID, .off = "suid", .preset = "nosuid",

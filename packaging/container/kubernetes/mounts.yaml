@@ -35,7 +35,7 @@ spec:
             - name: QUORUMFS_SERVERS
               value: quorumfs-0.quorumfs,quorumfs-1.quorumfs,quorumfs-2.quorumfs
             - name: QUORUMFS_OPTIONS
-              value: name=$(NODE),stop_jobs,session_timeout=60,publish_after=300
+              value: name=$(NODE)
             - name: QUORUMFS_SECRETS
               value: /etc/quorumfs/secrets
           readinessProbe:

@@ -86,12 +86,12 @@ TEST_F(options_set_the_shown_owner_group_and_mode_and_the_size_of_the_cache)
     expect_refused(true, "quorumfs h /m -o cache=2T", "cache");
 }
 
-TEST_F(jobs_are_stopped_only_with_the_option)
+TEST_F(the_options_of_an_older_join_are_the_defaults)
 {
     expect_accepted(true, "quorumfs h /m");
-    assert_false(options.stop_jobs);
+    assert_int_equal(options.session_timeout_ms, 60000);
     expect_accepted(false, "quorumfs h /m -o stop_jobs,session_timeout=60");
-    assert_true(options.stop_jobs);
+    assert_string_equal(options.shown, "defaults");
 }
 
 TEST_F(open_files_have_a_time_limit_only_with_the_option)
@@ -154,7 +154,7 @@ TEST_F(options_of_fstab_are_accepted_and_kernel_ones_handed_on)
 
 TEST_F(calls_wait_by_default_and_timeo_does_not_follow_the_session)
 {
-    expect_accepted(true, "quorumfs a /m -o session_timeout=120,stop_jobs");
+    expect_accepted(true, "quorumfs a /m -o session_timeout=120");
     assert_true(options.hard);
     assert_int_equal(options.timeo_ms, 10000);
     expect_accepted(true, "quorumfs a /m -o soft");
@@ -166,10 +166,10 @@ TEST_F(only_options_that_differ_from_their_defaults_are_shown_without_paths)
 {
     expect_accepted(true, "quorumfs a /m -o hard,async,timeo=10,cache=64M,inotify=full,ro,log=/l");
     assert_string_equal(options.shown, "defaults");
-    expect_accepted(true, "quorumfs a /m -o cache=1M,timeo=60,session_timeout=60,versions=off,"
-                          "name_cache,no_name_cache,mirror=/d,soft,stop_jobs");
-    assert_string_equal(options.shown, "stop_jobs,soft,mirror,no_name_cache,versions=off,session_"
-                                       "timeout=60,timeo=60,cache=1048576");
+    expect_accepted(true, "quorumfs a /m -o cache=1M,timeo=60,session_timeout=20,versions=off,"
+                          "name_cache,no_name_cache,mirror=/d,soft");
+    assert_string_equal(options.shown, "soft,mirror,no_name_cache,versions=off,session_"
+                                       "timeout=20,timeo=60,cache=1048576");
 }
 
 TEST_F(the_generic_options_of_fstab_and_mount_are_accepted)
