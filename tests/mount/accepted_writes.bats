@@ -24,6 +24,10 @@ export CASES=accepted_writes.py
     play late_rewrite
 }
 
+@test "so does a rewrite that has waited for room" {
+    play late_after_full_disk
+}
+
 @test "the mount logs the loss of unpublished data if another host removes the file" {
     play removal
 }

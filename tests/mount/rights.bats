@@ -356,8 +356,9 @@ PYTHON
     set_znode "$A/d" quota.bytes 10
     python <<'PYTHON'
 def fill():
-    write(f"{B}/d/full", "12345678")
-    sync(B)
+    """Accepted bytes may fill twice the quota."""
+    write(f"{B}/d/full", "12")
+    os.setxattr(f"{B}/d", "user.znode.quota.bytes", b"1")
 
 fd = begin("d/new")
 fill()
@@ -367,6 +368,7 @@ assert on_both("d/new") == PRIVATE
 # A mode change that is published at once must include the pending owner change. Otherwise the file would be set-user-ID
 # root.
 os.unlink(f"{B}/d/full")
+os.setxattr(f"{B}/d", "user.znode.quota.bytes", b"10")
 fd = make("d/setuid")
 os.fchown(fd, 1000, 1001)
 fill()

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Remembers which files lack this host's last change, so that a later call can report what a shell has ignored.
+ * Remembers which files lack this host's last change, so that a later call can report what a shell has ignored. This is
+ * the part of the inode's record of losses (files/handle_loss.h) that outlasts its open files.
  *
  *     report > f.new       the disks fill up; close(2) fails, and the shell's status is 0      losses_note
  *     mv f.new f           would replace the last good report with none or a half: EIO         losses_fail_rename
