@@ -20,7 +20,7 @@ load ../lib/recipes
 set_up_host()
 {
     local options
-    options=$(block_text lock-options | sed -n 's/^OPTIONS=//p')
+    options=$(block_text lock-options | sed -n 's/session_timeout=120/session_timeout=60/; s/^OPTIONS=//p')
     new_machine "$1" --volume /mnt/beats:/srv/beats
     on_disk "$1" <<SCRIPT
 (umask 077; echo '$(at 1 quorumctl key add "m$1")' >/etc/quorumfs/host.key)
