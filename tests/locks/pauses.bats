@@ -40,3 +40,8 @@ load ../lib/cases
 @test "outside a lock directory, a job that cannot be stopped gets its lock, and the log says so once" {
     play unguarded
 }
+
+# bats test_tags=large
+@test "what a script writes under a lock without a job does not outlive that lock" {
+    play fenced_without_job
+}

@@ -152,7 +152,8 @@ static bool ask(struct mount *mount, struct fence_memo *memo, question_fn *quest
 static bool is_in_job(struct mount *mount, pid_t tid, bool *out_is_needed)
 {
     *out_is_needed = mount->locks->claims.strict > 0 || mount->lifetimes->locks > 0;
-    return *out_is_needed && claimant_is_in_any_job(mount, tid);
+    return *out_is_needed &&
+           (claimant_is_in_any_job(mount, tid) || lifetime_may_hold_unclaimed(mount, tid));
 }
 
 /* A note stays granted when its ranges are unlocked one by one. */
