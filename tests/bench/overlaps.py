@@ -2,7 +2,7 @@
 """Runs the same job under three kinds of lock, while a successor on another host waits for each lock.
 
 A job writes the time to a local file ten times a second. It overlaps if it does so after its successor has begun. Each
-system has one server, and sessions of 10 s. In an outage no host can take a lock, so a stop is needless there.
+system has one server, and its default options, which give sessions of 60 s. In an outage no host can take a lock, so a stop is needless there.
 """
 import multiprocessing
 import os
@@ -11,22 +11,22 @@ import subprocess
 import time
 
 from data import family_of
-from jobs import make_locks, send
+from jobs import send
 from link import Link
 from world import T, World, read, start_daemon, wait_until, write
 
-JOBS, TROUBLE_SECONDS, AFTER_SECONDS = 5, 30, 15
+JOBS, TROUBLE_SECONDS, AFTER_SECONDS = 5, 75, 15
 TOOLS = 'flock', 'quorumctl', 'etcdctl'
 BEAT = 'exec 5<> <(:); while :; do echo $EPOCHREALTIME >>$0; read -t 0.1 -u 5; done'
-OPTIONS = 'stop_jobs,session_timeout=10'
+OPTIONS = 'rw'
 
 
 class Job:
     def __init__(self, tool, host, lock):
         self.log = f'{T}/{lock}.{host.name}'
-        command = {'flock': ['flock', f'{host.root}/locks/{lock}'],
-                   'quorumctl': ['quorumctl', '--server', host.servers, 'lock', '--session-timeout', '10', f'/{lock}', '--'],
-                   'etcdctl': ['etcdctl', '--endpoints', f'unix://{host.name}:0', 'lock', '--ttl', '10', lock, '--']}[tool]
+        command = {'flock': ['flock', f'{host.root}/{lock}'],
+                   'quorumctl': ['quorumctl', '--server', host.servers, 'lock', f'/{lock}', '--'],
+                   'etcdctl': ['etcdctl', '--endpoints', f'unix://{host.name}:0', 'lock', lock, '--']}[tool]
         write(self.log, b'')
         self.process = subprocess.Popen([*command, 'bash', '-c', BEAT, self.log], stdin=subprocess.DEVNULL,
                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
@@ -46,7 +46,6 @@ class Site:
         del self.world.replicas[1:]
         self.start_servers()
         self.near = self.world.near = self.world.host('near', 1, OPTIONS)
-        make_locks(self.world, 'locks')
         self.far = self.world.host('far', 1, OPTIONS, is_remote=True)
         self.links = self.far.link, Link({f'{T}/far:0': f'{T}/near:0'}, lambda: None)
 
@@ -102,7 +101,7 @@ def play(site, trouble):
     laters = [Job(tool, site.near, lock) for tool, lock in locks]
     time.sleep(3)  # duration: the successors join the queues
     trouble(site, firsts)
-    time.sleep(AFTER_SECONDS)  # duration: more than a session
+    time.sleep(AFTER_SECONDS)  # duration: the hosts reconnect
     for tool in TOOLS:
         report(trouble.__name__, tool, [pair for lock, *pair in zip(locks, firsts, laters) if lock[0] == tool])
     send(signal.SIGKILL, *(pid for job in laters for pid in family_of(job.process.pid)), *pids)

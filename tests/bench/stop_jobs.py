@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """stop_jobs.py PLAIN_LOCK GUARDED_LOCK PLAIN_PIDS GUARDED_PIDS: the measurements of stop_jobs.sh."""
 import ctypes
+import fcntl
+import multiprocessing
 import os
 import signal
 import statistics
@@ -20,6 +22,25 @@ def rate(lock):
         os.rmdir(lock)
         count += 1
     return count / (time.monotonic() - begin)
+
+
+def take_turns(path):
+    count, end = 0, time.monotonic() + ROUND_S
+    with open(path) as file:
+        while time.monotonic() < end:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            fcntl.flock(file, fcntl.LOCK_UN)
+            count += 1
+    return count
+
+
+def handovers(pool, name):
+    paths = [f'{os.environ["T"]}/{mount}/{name}' for mount in ('plain', 'guarded', 'third')] * 2
+    return sum(pool.map(take_turns, paths, chunksize=1)) / ROUND_S
+
+
+def medians(measure, kinds):
+    return [statistics.median(column) for column in zip(*([measure(kind) for kind in kinds] for _ in range(ROUNDS)))]
 
 
 def cpu_s(pids):
@@ -53,9 +74,12 @@ def held_cpu_ms_per_s(crowd: int) -> list[float]:
 
 
 locks, processes = sys.argv[1:3], sys.argv[3:5]
-rates = [statistics.median(column) for column in zip(*([rate(lock) for lock in locks] for _ in range(ROUNDS)))]
-for name, per_s, used in zip(('without stop_jobs', 'with stop_jobs'), rates, idle_cpu_ms_per_s()):
+with multiprocessing.get_context('fork').Pool(6) as programs:
+    plain, guarded = medians(lambda name: handovers(programs, name), ('data', 'empty'))
+print(f'  handovers of flock: {plain:.0f}/s without a job, {guarded:.0f}/s with one ({100 * guarded / plain:.0f} %)')
+rates = medians(rate, locks)
+for name, per_s, used in zip(('without a job', 'with a job'), rates, idle_cpu_ms_per_s()):
     print(f'  {name:<18} {per_s:6.0f} locks/s ({100 * per_s / rates[0]:3.0f} %), idle cpu {used:.2f} ms/s')
 for crowd in CROWDS:
     plain, guarded = held_cpu_ms_per_s(crowd)
-    print(f'  a held lock among {crowd} processes: cpu {plain:.2f} ms/s without stop_jobs, {guarded:.2f} with it')
+    print(f'  a held lock among {crowd} processes: cpu {plain:.2f} ms/s without a job, {guarded:.2f} with one')

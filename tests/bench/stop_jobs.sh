@@ -1,9 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Measures what the mount option stop_jobs costs: the rate of `mkdir` locks that one program takes and removes, and the
-# CPU time of a mount that holds no lock, or one among many processes. Two mounts of three replicas take turns, one of
-# them with the option. Needs root.
+# Measures what it costs that a lock makes a job: the handovers of an flock between six programs on three mounts, the rate of
+# `mkdir` locks that one program takes and removes, and the CPU time of a mount that holds a lock among many processes. Locks
+# that make a job take turns with locks that make none. Needs root.
 #
 # Defaults: ROUNDS=10, ROUND=0.5 (seconds), CROWDS='2000 20000' (processes).
 set -eu
@@ -13,9 +13,13 @@ cd "$(dirname "$0")/../.."
 
 start_ensemble 3
 mount_tree plain 1
-OPTIONS='-o stop_jobs' mount_tree guarded 1
-mkdir "$T/plain/locks"
+mount_tree guarded 2
+mount_tree third 3
+mkdir "$T/plain/nodes" "$T/plain/locks"
+setfattr -n user.znode.lifetime -v job "$T/plain/nodes"
 wait_for 20 setfattr -n user.znode.lifetime -v lock "$T/plain/locks"
-sync "$T/guarded"
-setsid -w python3 -Bu tests/bench/stop_jobs.py "$T/plain/locks/one" "$T/guarded/locks/other" \
+touch "$T/plain/empty"
+truncate -s 100 "$T/plain/data"
+sync "$T/guarded" "$T/third"
+T=$T setsid -w python3 -Bu tests/bench/stop_jobs.py "$T/plain/nodes/one" "$T/guarded/locks/other" \
     "${HOLDERS[plain]},${MOUNT_PIDS[plain]}" "${HOLDERS[guarded]},${MOUNT_PIDS[guarded]}"
