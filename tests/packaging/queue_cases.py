@@ -174,7 +174,8 @@ def wrong_usage(_):
 
 
 def troubles(world):
-    """A local lock for each job shows an overlap. The first try of a job `hang...` never ends."""
+    """A local lock for each job shows an overlap, unless its holder is paused. The first try of a job `hang...` lasts until it
+    is told to end."""
     hosts = [world.host(name, 1, 'session_timeout=16', is_remote=True) for name in ('a', 'b')] * 2
     workers = {}
     os.environ.update(TRIES='99', RETRY_SECONDS='0')
@@ -184,8 +185,10 @@ def troubles(world):
         def restart_and_test():
             for number, host in enumerate(hosts):
                 if number not in workers or workers[number].poll() is not None:
-                    workers[number] = serve(host, f'exec 9>>{T}/done/$data; flock -w 5 9 || echo $data >>{T}/overlaps; '
-                                                  f'case $data in hang*) ln -sT {host.name} {T}/$data && sleep 1000; esac; echo >&9')
+                    workers[number] = serve(host, f'cd {T}; exec 9>>done/$data; echo /proc/$$/status >>done/$data.tries; '
+                                                  'flock -w 5 9 || grep -qs "tracing stop" $(cat done/$data.tries) || echo $data >>overlaps; '
+                                                  f'case $data in hang*) ln -sT {host.name} $data && '
+                                                  'until [ -e $data.end ]; do sleep 0.2; done; esac; echo >&9')
             time.sleep(0.1)  # poll
             return condition()
         wait_until(restart_and_test, what)
@@ -211,10 +214,11 @@ def troubles(world):
     cut.link.heal()
     holder = hang('hang-in-outage')
     add_jobs(2)
-    stops = read(f'{holder.root}.log').count(b'event=job_stopped')
+    pauses = read(f'{holder.root}.log').count(b'event=job_paused')
     world.replicas[0].end()
-    wait_until(lambda: read(f'{holder.root}.log').count(b'event=job_stopped') > stops, 'the outage stops the workers')
+    wait_until(lambda: read(f'{holder.root}.log').count(b'event=job_paused') > pauses, 'the outage pauses the workers')
     world.heal()
+    write(f'{T}/hang-in-outage.end', b'')
     run_until(lambda: not names(), 'the queue is empty')
 
     tries = collections.defaultdict(list)
@@ -223,7 +227,7 @@ def troubles(world):
     assert not os.path.exists(f'{T}/overlaps'), read(f'{T}/overlaps')
     assert all(read(f'{T}/done/{number}') for number in range(JOBS))
     assert all(numbers == sorted(set(numbers)) for numbers in tries.values()), tries
-    assert sum(len(numbers) - 1 for numbers in tries.values()) >= 2
+    assert len(tries['hang-in-cut']) > 1 and len(tries['hang-in-outage']) == 1, tries
 
 
 def main(case):

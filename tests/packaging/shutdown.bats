@@ -14,7 +14,7 @@ load ../lib/recipes
 
 SOCKET=unix:/run/quorumfs/quorumd.sock
 OPTIONS=session_timeout=60
-USERS=(plain late session bound locked unguarded other)
+USERS=(plain late session bound locked family unguarded other)
 
 setup_file()
 {
@@ -32,7 +32,14 @@ echo first >&3
 sleep 1000 &
 wait
 SAVER
-chmod +x /usr/local/bin/saver
+cat >/usr/local/bin/shared <<'SHARED'
+#!/bin/sh
+# shared FILE COMMAND...: runs the command with a lock that makes no job.
+exec 9>>"$1"
+shift
+python3 -c 'import fcntl; fcntl.flock(9, fcntl.LOCK_SH)' && exec "$@"
+SHARED
+chmod +x /usr/local/bin/saver /usr/local/bin/shared
 unit() { printf '%s\n' '[Unit]' "$2" '[Service]' "${@:3}" >"/etc/systemd/system/$1.service"; }
 unit plain 'After=network.target middle.target' 'ExecStart=saver /mnt/q/plain' KillMode=mixed
 printf '%s\n' '[Unit]' After=late.service >/etc/systemd/system/middle.target
@@ -41,7 +48,8 @@ unit bound '' 'ExecStart=saver /srv/site/bound' KillMode=mixed
 unit other '' 'ExecStart=saver /mnt/my-tree/other' KillMode=mixed
 unit hanging '' "ExecStart=sh -c 'trap \"\" TERM; exec sleep 1000'" TimeoutStopSec=5
 # As cron does, this service leaves its jobs running.
-unit jobs '' "ExecStart=sh -c 'setsid flock /mnt/q/locks/job saver /mnt/q/locked & setsid flock /mnt/q/lock saver /mnt/q/unguarded & wait'" \
+unit jobs '' "ExecStart=sh -c 'setsid flock /mnt/q/locks/job saver /mnt/q/locked & setsid flock /mnt/q/lock saver /mnt/q/family & \
+    setsid shared /mnt/q/shared saver /mnt/q/unguarded & wait'" \
     KillMode=process
 # These must stop after the mounts, and say what still ran then.
 witness="ExecStop=sh -c 'echo %N \$\$(pgrep -x quorumd >/dev/null && echo replica) \$\$(pgrep -cx quorumfs) >>/var/log/witnesses'"
