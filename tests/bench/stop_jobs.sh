@@ -21,5 +21,6 @@ wait_for 20 setfattr -n user.znode.lifetime -v lock "$T/plain/locks"
 touch "$T/plain/empty"
 truncate -s 100 "$T/plain/data"
 sync "$T/guarded" "$T/third"
-T=$T setsid -w python3 -Bu tests/bench/stop_jobs.py "$T/plain/nodes/one" "$T/guarded/locks/other" \
+export T
+setsid -w python3 -Bu tests/bench/stop_jobs.py "$T/plain/nodes/one" "$T/guarded/locks/other" \
     "${HOLDERS[plain]},${MOUNT_PIDS[plain]}" "${HOLDERS[guarded]},${MOUNT_PIDS[guarded]}"

@@ -23,11 +23,11 @@ start_holder()
 {
     mkfifo "$T/end"
     in_background job "cd \$A/locks; $1; : >\$T/held; read -r _ <\$T/end; $2"
-    HOLDER=$!
+    JOB=$!
     wait_for 20 test -e "$T/held"
 }
 
-end_holder() { echo >"$T/end" && wait "$HOLDER"; }
+end_holder() { echo >"$T/end" && wait "$JOB"; }
 
 @test "other jobs on any host get EBUSY from a lock, but can remove its files" {
     prints lock znode "$B/locks" lifetime
