@@ -228,7 +228,7 @@ start_foreign_work()
     become_guest
     local command status
     for command in once lock elect; do
-        start_foreign_work "$command" "$T/k/$command"
+        start_foreign_work "$command" "$LONG_SESSION" "$T/k/$command"
         case $command in
         once) ctl_any sync && ctl_any session kill "$(ctl_any session ls | awk '$4 == 1 { print $1 }')" && status=123 ;;
         lock) kill -TERM "$CALLER" && status=143 ;;
@@ -397,7 +397,7 @@ start_foreign_work()
 # bats test_tags=timed
 @test "a retry whose mount has got a longer session fails aloud" {
     start_job --retries 1 "$A/job"
-    in_background "${ONCE[@]}" --retries 1 "$B/job" -- true 2>"$T/retry"
+    in_background "${ONCE[@]}" --retries 1 --mount "$B" /job -- true 2>"$T/retry"
     local retry=$!
     wait_for 30 waiters 2
     umount "$B"

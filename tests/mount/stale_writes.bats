@@ -53,7 +53,7 @@ export CASES=stale_writes.py
     play close_with_lock
 }
 
-@test "quorumctl lock and elect outlast the session of their mount, and warn of a shorter timeout" {
+@test "with a session of their own, quorumctl lock and elect outlast that of their mount, and warn of a shorter timeout" {
     play outlasting
 }
 

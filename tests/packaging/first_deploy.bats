@@ -154,7 +154,7 @@ SCRIPT
     began=$SECONDS
     shut_down 1
     echo "# the last host took $((SECONDS - began)) s to shut down" >&3
-    ((SECONDS - began < 70)) # The lock's session lasts for 73 s.
+    ((SECONDS - began < 70)) # No wait may add up to the 90 s after which systemd kills.
     boot_all
     wait_for_site
     all_works rebooted

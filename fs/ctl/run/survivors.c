@@ -128,7 +128,8 @@ static void append_process(struct buffer *list, pid_t pid)
     }
 }
 
-void survivors_warn(const struct survivors *found, const char *path, struct survivors *named)
+void survivors_warn(const struct survivors *found, const char *path, bool is_guarded,
+                    struct survivors *named)
 {
     struct buffer list = {0};
 
@@ -140,11 +141,14 @@ void survivors_warn(const struct survivors *found, const char *path, struct surv
         append_process(&list, found->pids[i]);
     }
     message_warn_about(path, ERR_ACCESS,
-                       "this user may not stop the %s %s%s, which can work on beside the next "
-                       "holder; kill %s as root, and start such a job from root's own crontab or "
+                       "this user may not stop the %s %s%s, which %s; kill %s as root, and start "
+                       "such a job from root's own crontab or "
                        "unit, without sudo",
                        found->count == 1 ? "process" : "processes",
                        list.err == ERR_OK ? (const char *)list.data : "of the program",
-                       found->has_more ? " and more" : "", found->count == 1 ? "it" : "them");
+                       found->has_more ? " and more" : "",
+                       is_guarded ? "can keep the lock taken"
+                                  : "can work on beside the next holder",
+                       found->count == 1 ? "it" : "them");
     buffer_done(&list);
 }

@@ -20,5 +20,7 @@ struct survivors {
 /* Only reads /proc, so it does not delay a kill as a message could. */
 struct survivors survivors_find(const struct family *family);
 
-/* Warns of the survivors, unless *named has the same ones, and then stores them there. `path` may be NULL. */
-void survivors_warn(const struct survivors *found, const char *path, struct survivors *named);
+/* Warns of the survivors, unless *named has the same ones, and then stores them there. `path` may be NULL.
+ * `is_guarded` says that a mount would stop them before the lock moves on. */
+void survivors_warn(const struct survivors *found, const char *path, bool is_guarded,
+                    struct survivors *named);

@@ -1,0 +1,51 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# quorumctl lock, once and elect in the session of a mount (docs/reference/locks.md, "With a path in a mount").
+# Each case of through_mount.py runs in a pid namespace of its own, so no signal can reach another process.
+
+load ../lib/ensemble
+
+setup()
+{
+    needs_fuse
+    needs_root
+    ensemble_setup
+}
+
+teardown() { ensemble_teardown; }
+
+play()
+{
+    write_configs 1
+    chmod 755 "$T"
+    # shellcheck disable=SC2016 # to be expanded by the inner shell, which is process 1 and collects the orphans
+    T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../promises:$BATS_TEST_DIRNAME/../lib unshare --pid --fork --mount-proc --kill-child \
+        setsid sh -c '"$@"; exit' sh python3 -B "$BATS_TEST_DIRNAME/through_mount.py" "$1" 3>&- 8>&-
+}
+
+@test "each kind of lock is in the session of its mount, unless that cannot guard the job or the user wants another" {
+    play sessions
+}
+
+@test "a stop of the mount ends the jobs, and a candidate or a waiter goes on" {
+    play stop
+}
+
+# bats file_tags=large
+
+@test "a user's job that is cut off does no work as root beside the next holder" {
+    play work_as_root
+}
+
+@test "an outage pauses a job, which then ends well, but it ends a leader" {
+    play outage
+}
+
+@test "the lock stays until the workers of a killed keeper or launcher are gone, and does not wait for a daemon" {
+    play kills
+}
+
+@test "the mount refuses a bad request, and a job whose root has another user" {
+    play refusals
+}
