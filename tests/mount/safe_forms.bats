@@ -29,8 +29,8 @@ run_form()
     (cd "$A/d" && dash -c "$form")
 }
 
-# Another host uses up the quota between the write and the close.
-LOSES_ITS_DATA='printf %3000s new; quorumctl --server "unix:$T/1/sock" create /d/other "$(printf %2000s x)" >&2'
+# The quota shrinks between the write and the close, so that even twice its size is too small.
+LOSES_ITS_DATA='printf %3000s new; quorumctl --server "unix:$T/1/sock" quota --bytes 1000 /d >&2'
 
 @test "each safe form writes its file" {
     local form
@@ -45,7 +45,7 @@ LOSES_ITS_DATA='printf %3000s new; quorumctl --server "unix:$T/1/sock" create /d
     for form in 1 2 3; do
         run ! run_form "$form" "$LOSES_ITS_DATA"
         prints old ctl 1 get /d/f
-        ctl 1 rm /d/other
+        ctl 1 quota --bytes 4000 /d
     done
 }
 

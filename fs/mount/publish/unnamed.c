@@ -135,7 +135,7 @@ void unnamed_refused(struct publish *publish)
         *pending = publish->sent;
         pending->waiters = waiters;
         pending->has_lost_session = pending->needs_parts = false;
-        publish->sent = (struct change){0};
+        publish->sent = (struct change){.waiters = publish->sent.waiters};
     } else if (patch_needs_base(&pending->patch) && publish_collapse(publish) != ERR_OK) {
         publish_note_loss(publish->mount, publish->inode, ERR_MEMORY, false /* is_reported */);
         handle_changes_failed(publish->inode, ERR_MEMORY, true /* blocks */);
