@@ -28,6 +28,10 @@ export CASES=accepted_writes.py
     play late_after_full_disk
 }
 
+@test "a mapped page of a locked job ends with its session, whoever has had it written back" {
+    play page_of_job
+}
+
 @test "the mount logs the loss of unpublished data if another host removes the file" {
     play removal
 }
