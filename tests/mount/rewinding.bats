@@ -1,4 +1,4 @@
-# shellcheck shell=bats
+# shellcheck shell=bats disable=SC2034
 # SPDX-License-Identifier: Apache-2.0
 #
 # A program that keeps a file open and reads it again gets the new content (docs/reference/filesystem.md, "Reading").
