@@ -45,3 +45,8 @@ load ../lib/cases
 @test "what a script writes under a lock without a job does not outlive that lock" {
     play fenced_without_job
 }
+
+# bats test_tags=large
+@test "a mapped page of a job does not outlive its lock, whoever has had it written back" {
+    play pages_of_ended_job
+}

@@ -84,15 +84,26 @@ static enum err write_changed(void *arg, uint64_t offset, const void *bytes, siz
     return publish_write(target->mount, target->inode, offset, bytes, len);
 }
 
+/* A writeback names no writer, or only the thread that has caused it. So each process that may have mapped the file counts. */
+static void note_mappers(struct inode *inode)
+{
+    for (const struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
+        if ((handle->flags & O_ACCMODE) == O_RDWR) {
+            publish_note_writer(inode, handle->opener.tgid);
+        }
+    }
+}
+
 enum err writer_write_page(struct mount *mount, struct inode *inode, uint64_t offset,
                            const void *bytes, size_t len)
 {
     struct pages *pages = mapped_note_writeback(inode);
     struct target target = {.mount = mount, .inode = inode};
-    if (pages == NULL) {
-        return publish_write(mount, inode, offset, bytes, len);
-    }
-    return pages_write_back(pages, offset, bytes, len, write_changed, &target);
+    enum err err = pages == NULL
+                       ? publish_write(mount, inode, offset, bytes, len)
+                       : pages_write_back(pages, offset, bytes, len, write_changed, &target);
+    note_mappers(inode);
+    return err;
 }
 
 void writer_undo_truncation(struct inode *inode, pid_t tid)
