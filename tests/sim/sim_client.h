@@ -213,6 +213,8 @@ bool sim_load_begin(struct sim_client *client, const struct sim_write *write);
 void sim_load_send(struct sim_client *client, const struct sim_write *write, Wire__Op *op);
 size_t sim_load_room(const struct sim_client *client); /* free places in the window */
 void sim_load_resend(struct sim_client *client);
+/* Begins a create if there is room. Unless it `arrives`, it is lost on its way. */
+void sim_load_create(struct sim_client *client, bool arrives);
 void sim_load_answered(struct sim_client *client, const Wire__Answer *answer);
 void sim_load_event(struct sim_client *client, const Wire__Event *event);
 void sim_load_reclaim(struct sim_client *client);

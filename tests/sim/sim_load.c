@@ -337,6 +337,19 @@ static void begin(struct sim_client *client, enum sim_write_kind kind, uint64_t 
     (void)sim_load_begin(client, &(struct sim_write){.kind = kind, .value = value});
 }
 
+void sim_load_create(struct sim_client *client, bool arrives)
+{
+    struct sim_write *write = find_write(client, 0);
+    if (write == NULL || client->setup < SETUP_WRITES) {
+        return;
+    }
+    *write = (struct sim_write){
+        .sequence = ++client->last_sequence, .kind = SIM_WRITE_CREATE, .value = ++client->values};
+    if (arrives) {
+        send_write(client, write);
+    }
+}
+
 void sim_load_close(struct sim_client *client)
 {
     if (find_write(client, 0) != NULL) {
