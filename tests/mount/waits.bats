@@ -19,6 +19,10 @@ export CASES=waits.py
     play exit_in_outage
 }
 
+@test "a daemon whose log waits for the replicas can start a program" {
+    play child_of_daemon
+}
+
 @test "a mount with a mirror gives up the change of a name, but keeps a write" {
     play mirror
 }

@@ -15,13 +15,14 @@ from link import Link
 
 T, BIN = os.environ['T'], os.environ['QUORUMFS_BIN']
 ON_KERNEL = [f'{os.environ["QUORUMFS_TESTS"]}/mount/older_kernel', os.environ['KERNEL']] if 'KERNEL' in os.environ else []
-PATIENCE = 30 * int(os.environ.get('SLOWNESS', 1))  # seconds
+SLOWNESS = int(os.environ.get('SLOWNESS', 1))
+PATIENCE = 30 * SLOWNESS  # seconds
 PUBLISH_AFTER = os.environ.get('PUBLISH_AFTER')  # seconds, for all mounts
 NOBODY = 65534
 SMALL_DISK = f'{T}/disk'
 LIBC = ctypes.CDLL(None, use_errno=True)
-# No trouble lasts this long, so programs on such a host may get only the errors of a local disk.
-PATIENT = f'timeo={PATIENCE},session_timeout=60'
+# The default options. No trouble lasts for their `timeo`, so programs on such a host may get only the errors of a local disk.
+PATIENT = 'rw' if SLOWNESS == 1 else f'timeo={10 * SLOWNESS}'
 
 
 def read(path):
