@@ -203,7 +203,7 @@ uint64_t sim_scene_played_us(const struct sim *sim);
 /* Breaks the node's connections to the other replicas, which notice that at once, and lets no further message pass. */
 void sim_scene_cut_off(struct sim *sim, struct sim_node *node);
 
-#define SIM_SESSION_SCRIPTS 6u
+#define SIM_SESSION_SCRIPTS 7u
 extern const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS]; /* sim_scene_sessions.c */
 extern const struct sim_script sim_move_script;                          /* sim_scene_move.c */
 void sim_move_send(struct sim_client *client, const struct sim_write *write);

@@ -761,6 +761,14 @@ void sim_model_check_tree(struct sim_node *node)
             sim_failed(sim, "a session is not as it should be", node->id, session->id);
         }
     }
+    for (const struct omap_entry *answer = omap_seek(model->answers, NULL, 0); answer != NULL;
+         answer = omap_next(model->answers, answer)) {
+        uint64_t id = get_be64(answer->key);
+        if (sim_sessions_find(&model->sessions, id)->keeps_answers &&
+            !tree_session_has_applied(tree, id, get_be64(answer->value))) {
+            sim_failed(sim, "an answer of an expired session is not kept", node->id, id);
+        }
+    }
 }
 
 uint64_t sim_model_session(const struct sim *sim, uint64_t after)

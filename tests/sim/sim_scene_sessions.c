@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Scenes with ZooKeeper sessions (docs/internals/replica.md, "One-way links"). The checks of sim_scene.c and of
+ * Scenes with ZooKeeper sessions (docs/internals/replica.md, "One-way links"), and with an expired one. The checks of sim_scene.c and of
  * sim_zk_client.c apply.
  */
 #include <string.h>
@@ -9,9 +9,10 @@
 #include "server/base/state.h"
 #include "tests/sim/sim.h"
 
-#define SESSION_MS  10000u
-#define ATTACHED_US (2 * SIM_SECOND_US) /* all ZooKeeper clients have their sessions */
-#define CUT_OFF_US  (3 * SIM_SECOND_US) /* a replica notices a one-way link within this time */
+#define SESSION_MS       10000u
+#define SHORT_SESSION_MS 3000u
+#define ATTACHED_US      (2 * SIM_SECOND_US) /* all ZooKeeper clients have their sessions */
+#define CUT_OFF_US       (3 * SIM_SECOND_US) /* a replica notices a one-way link within this time */
 /* The longest outage that a session of ZK_TIMEOUT_MS_MAX must ride out. The rest of its quarter is for the election. */
 #define OUTAGE_US    (7 * SIM_SECOND_US)
 #define DOUBTED_MS   18000u /* the timeout of the sessions on a replica that is cut off and freezes */
@@ -272,6 +273,60 @@ static void check_drain(struct sim *sim)
     }
 }
 
+/* ---- a client repeats its writes after an expiry, a snapshot and an election ---- */
+
+enum return_step {
+    RETURN_BEFORE_CUT,
+    RETURN_BEFORE_EXPIRY,
+    RETURN_BEFORE_SNAPSHOT,
+    RETURN_DONE,
+};
+
+static void prepare_return(struct sim *sim)
+{
+    sim->rates.log_keep_bytes = KIB;
+    sim->rates.tail_bytes = KIB;
+    sim->rates.flush_every_us = SIM_SECOND_US / 10;
+    sim->rates.segment_bytes = 2 * KIB;
+}
+
+static void begin_return(struct sim *sim)
+{
+    sim->scene.victim = &sim->node[sim_scene_leader(sim)->id % sim->node_count];
+    sim->scene.doomed_session = sim->client[0].session;
+    sim->scene.leases_may_end = true;
+    sim->scene.leaders_max = UINT64_MAX;
+    sim_node_crash(sim->scene.victim);
+}
+
+static void check_return(struct sim *sim)
+{
+    struct sim_scene *scene = &sim->scene;
+    struct sim_client *client = &sim->client[0];
+    struct sim_node *leader = sim_scene_leader(sim);
+
+    if (scene->step == RETURN_BEFORE_CUT && client->attached && sim_load_room(client) >= 2) {
+        sim_load_create(client, true /* arrives */);
+        sim_load_create(client, false /* arrives */);
+        sim_client_leave(client);
+        client->away_until_us = UINT64_MAX;
+        scene->doomed_session = client->session;
+        scene->step++;
+    } else if (scene->step == RETURN_BEFORE_EXPIRY &&
+               sim_model_closed_us(sim, client->session) < sim->now_us - 2 * SIM_SECOND_US) {
+        sim_node_start(scene->victim);
+        scene->step++;
+    } else if (scene->step == RETURN_BEFORE_SNAPSHOT && scene->victim->space.snapshots != 0 &&
+               scene->victim->up && replica_is_serving(scene->victim->replica) && leader != NULL) {
+        sim_node_crash(leader);
+        sim_node_start_at(leader, sim->now_us + SIM_SECOND_US);
+        client->away_until_us = 0;
+        scene->step++;
+    } else if (scene->step != RETURN_DONE && sim->now_us + SIM_SECOND_US > sim->faults_until_us) {
+        sim_failed(sim, "the scene of an expired session is stuck", scene->step, client->session);
+    }
+}
+
 const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS] = {
     {"a one-way link", begin_one_way, check_one_way, 14 * SIM_SECOND_US, 6 * SIM_SECOND_US,
      SESSION_MS, NULL},
@@ -285,4 +340,6 @@ const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS] = {
      6 * SIM_SECOND_US, SESSION_MS, NULL},
     {"ZooKeeper reads behind a slow disk", begin_slow_reads, check_slow_reads, 10 * SIM_SECOND_US,
      10 * SIM_SECOND_US, SESSION_MS, NULL},
+    {"writes outlive their session", begin_return, check_return, 20 * SIM_SECOND_US,
+     8 * SIM_SECOND_US, SHORT_SESSION_MS, prepare_return},
 };
