@@ -50,7 +50,7 @@ static bool blocks_mirror(const struct task *task)
     return task->mount->options->mirror != NULL && (task->dir != NULL || is_on_dir);
 }
 
-bool limit_is_reached(struct task *task)
+static bool is_reached(struct task *task)
 {
     if (!is_held_up(task)) {
         return false;
@@ -58,4 +58,19 @@ bool limit_is_reached(struct task *task)
     mount_look_for_shutdown(task->mount);
     return !mount_waits(task->mount) || task->gives_up || task->is_exit || blocks_mirror(task) ||
            is_try_for_lock(task);
+}
+
+void limit_waits(struct mount *mount)
+{
+    for (struct task *task = mount->tasks->first; task != NULL; task = task->next) {
+        if (!is_reached(task)) {
+            continue;
+        }
+        if (task->call != NULL && task->hooks.give_up == NULL) {
+            client_time_out(mount->client, task->call);
+        } else {
+            task->is_overdue = true;
+            task->deadline_ms = uv_now(mount->loop);
+        }
+    }
 }
