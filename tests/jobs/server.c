@@ -30,7 +30,8 @@ static void list_slot(const struct proc *script)
                               .family.root = world.is_family ? script->pid : 0,
                               .file = {.st_ino = LOCK_ST_INO, .opened_ms = world.now_us / MS},
                               .is_strict = true};
-    slot->status = (struct slot_status){.serial = 1, .state = SLOT_LISTED};
+    slot->status =
+        (struct slot_status){.serial = 1, .state = world.is_family ? SLOT_TAKEN : SLOT_LISTED};
     world.table->count = 1;
     world.is_woken = true;
     if (world.end != END_NORMAL) {

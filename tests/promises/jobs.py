@@ -37,7 +37,7 @@ FAMILIES = {
     'descriptor': 'exec 9>>"$LOCK"; flock 9 || exit; exec bash -c "$WORK"',
     'orphan': 'flock "$LOCK" sh -c \'bash -c "$WORK" &\'; until flock "$LOCK" true; do [ -d "${LOCK%/*}" ] || exit; sleep 0.1; done',
 }
-PROCESSES = 5  # `command` has two, and so has `orphan`, although its root has ended
+PROCESSES = 4  # `command` has two
 NUMBERS = itertools.count()
 
 
