@@ -13,6 +13,8 @@ root_of() { findmnt -no FSROOT "$T/$1"; }
 
 has_level() { [ "$(ctl 1 --json status | jq .feature_level)" = "$1" ]; }
 
+has_reloaded() { [ "$(grep -c event=mounted "$T/$1.log")" = 2 ]; }
+
 # Starts one replica, and waits until it has raised the feature level.
 start_at_level()
 {
@@ -79,7 +81,7 @@ assert not os.path.exists(f'{B}/f') and read(f'{B}/g') == b'old'
 PYTHON
     python <"$T/recall.py"
     kill -HUP "${HOLDERS[b]}"
-    wait_for 20 eval '(($(grep -c event=mounted "$T/b.log") == 2))'
+    wait_for 20 has_reloaded b
     python <"$T/recall.py"
     prints /.quorumfs/root root_of b
 }
@@ -123,7 +125,7 @@ PYTHON
     mount_other shared -t tmpfs --make-shared none
     in_background unshare --mount --propagation slave sleep infinity
     local container=$!
-    wait_for 10 eval '[ ! "/proc/$container/ns/mnt" -ef /proc/self/ns/mnt ]'
+    wait_for 10 test ! "/proc/$container/ns/mnt" -ef /proc/self/ns/mnt
     mount_tree shared/q
     echo text >"$T/shared/q/f"
     prints /.quorumfs/root findmnt -N "$container" -no FSROOT "$T/shared/q"
