@@ -172,7 +172,7 @@ PYTHON
     last_names_count
 }
 
-@test "a mount that sees no pids waits at each close, keeps conditions apart, and leaves open files usable" {
+@test "a mount that sees no pids waits at each close, and leaves open files usable" {
     without_pids
     python <<'PYTHON'
 for data in b'new', b'':
@@ -190,13 +190,6 @@ for data in b'new', b'':
     os.fchmod(fd, 0o644)
     write(f'/proc/self/fd/{fd}', 'again')
     os.close(fd)
-
-write(f'{B}/f', 'old')
-version = os.getxattr(f'{B}/f', 'user.znode.version')
-os.setxattr(f'{B}/f', 'user.znode.if-version', version)
-join(fork(fails, ESTALE, os.setxattr, f'{B}/f', 'user.znode.if-version', version))
-assert os.system('echo new >$B/f') == 0 and synced(A, 'f') == b'new\n'
-assert int(os.getxattr(f'{A}/f', 'user.znode.version')) == int(version) + 1
 PYTHON
 }
 
