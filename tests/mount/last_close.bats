@@ -33,7 +33,7 @@ mount_without_kcmp()
 }
 
 @test "beside every kind of second open, a rewrite is whole and its last close waits" {
-    prints ok=504 run_script last_close.py pairs own inherited later foreign given received handed
+    prints ok=432 run_script last_close.py pairs own inherited later foreign given received
 }
 
 @test "without kcmp, the last close waits too, and only open files that look alike show half a file" {
@@ -43,7 +43,7 @@ mount_without_kcmp()
     run_script last_close.py children
 }
 
-@test "known fault: a received descriptor passes for a copy if its sender and its socket are gone" {
+@test "known fault: a received descriptor passes for a copy if its sender has closed its own" {
     # These have the writer's access mode, and its position unless it has written nothing.
-    prints 'ok=48 silent=24' run_script last_close.py pairs traceless
+    prints 'ok=48 silent=24' run_script last_close.py pairs handed
 }

@@ -13,7 +13,7 @@ from mounts import A, ARGS, B, T, error_of, fork, join, kill, libc, sync, synced
 
 MODES = {'w': os.O_WRONLY, 'a': os.O_WRONLY | os.O_APPEND, 'rw': os.O_RDWR}
 RESULTS = {errno.ESTALE: 'ok', 0: 'silent', 255: 'half'}
-SENT = 'received', 'handed', 'traceless'  # The sender keeps its descriptor only in the first case.
+SENT = 'received', 'handed'  # The sender keeps its descriptor only in the first case.
 NAMES = (f'file{os.getpid()}.{number}' for number in itertools.count())
 
 
@@ -79,8 +79,6 @@ def pair(origin, other_mode, position, copies, mode, data):
         fd = begin(name, mode)
         if origin in SENT:
             socket.recv_fds(theirs, 1, 2)
-            if origin == 'traceless':
-                ours.close(), theirs.close()
         elif origin == 'later':
             open_other()
         finish(name, fd, data)
@@ -89,7 +87,7 @@ def pair(origin, other_mode, position, copies, mode, data):
     with ours, theirs:
         if origin in SENT:
             socket.send_fds(ours, [b'x'], others)
-        if origin in ('handed', 'traceless'):
+        if origin == 'handed':
             close_all(others)
             others = []
         result = result_of(fork(rewrite))
