@@ -65,8 +65,8 @@ application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
 
 has_logged() { podman logs "$1" 2>&1 | grep -F "$2"; }
 
-# job_stops_in_a_cut REPLICA...: a locked job in a container of its own is paused when these replicas stop answering. The
-# default session is too long for a test, so the caller has shortened it.
+# job_stops_in_a_cut REPLICA...: a locked job in a container of its own is paused when these replicas stop answering, and TERM
+# then kills it. The default session is too long for a test, so the caller has shortened it.
 job_stops_in_a_cut()
 {
     podman exec "$1" quorumctl create --lifetime lock /locks
@@ -77,6 +77,8 @@ job_stops_in_a_cut()
     not in_application 'flock -n /q/tree/locks/job true'
     podman kill --signal STOP "$@"
     wait_for 60 on_host grep 'tracing stop' "/proc/$(podman inspect -f '{{.State.Pid}}' job)/status"
+    podman kill --signal TERM job
+    prints 137 podman wait job
 }
 
 shorten_session()
