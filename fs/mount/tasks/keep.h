@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "fs/client/client.h"
+#include "fs/mount/base/mount.h"
 
 /* True for an unlock, and for the cancellation of a lock request, which has no type either. */
 bool keep_gives_up_lock(const Wire__Op *op);
