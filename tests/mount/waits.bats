@@ -11,6 +11,10 @@ export CASES=waits.py
     play signals
 }
 
+@test "a handled SIGTERM also ends the wait of a first write" {
+    play first_write
+}
+
 @test "tries for a lock give up in an outage, but a queued request and a job's calls wait" {
     play tries_for_locks
 }
