@@ -30,7 +30,7 @@ scenario() { run_script publish_after.py "$@"; }
 }
 
 # bats test_tags=large
-@test "a reload finds its moment beside a daemon that always writes again, and keeps the option" {
+@test "a reload finds its moment beside daemons that always write again, and keeps the option" {
     umount "$A"
     OPTIONS='-o publish_after=3' mount_tree a
     scenario reload "${HOLDERS[a]}" "${MOUNT_PIDS[a]}"

@@ -81,16 +81,20 @@ def exceptions():
 
 
 def reload(supervisor, server):
-    state = begin('state', O_WRONLY, b'')
-    os.pwrite(state, b'0', 0)
-    wait_for_content('state', b'0')
+    state, *others = (begin(name, O_WRONLY, b'') for name in ('state', 'second', 'third'))
+    for fd in state, *others:
+        os.pwrite(fd, b'0', 0)
+    wait_for_content('third', b'0')
 
     def has_reloaded():
-        os.pwrite(state, b'1', 0)
+        for fd in state, *others:
+            os.pwrite(fd, b'1', 0)
         time.sleep(0.4)  # pace
         return not os.path.exists(f'/proc/{server}')
 
-    os.pwrite(state, b'1', 0)
+    for fd in state, *others:
+        os.pwrite(fd, b'1', 0)
+        time.sleep(0.9)  # duration: each file reaches its limit at another time
     os.kill(int(supervisor), signal.SIGHUP)
     wait_until(has_reloaded)
     os.pwrite(state, b'2', 0)
