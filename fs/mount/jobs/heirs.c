@@ -5,6 +5,8 @@
  */
 #include "fs/mount/jobs/heirs.h"
 
+#include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "common/base/plant.h"
@@ -62,13 +64,25 @@ static bool explains_descriptor(void *arg, const struct handover_file *record)
     return answer == ANSWER_YES || answer == ANSWER_UNKNOWN;
 }
 
-static bool is_heir(struct heirs *heirs, const struct orphan *orphan, const struct job_file *file)
+/* Any reader of a file may lock it, which must not end another user's daemon. A job of root may change its user. */
+static bool may_belong_to(pid_t pid, struct job_user locker)
+{
+    char status[1024];
+    char real_uid[32];
+    (void)snprintf(real_uid, sizeof real_uid, "\nUid:\t%u\t", (unsigned)locker.uid);
+    return locker.uid == 0 || (process_read_file(pid, "status", status, sizeof status) &&
+                               strstr(status, real_uid) != NULL);
+}
+
+static bool is_heir(struct heirs *heirs, const struct orphan *orphan, const struct job_file *file,
+                    struct job_user locker)
 {
     const struct descriptor_filter filter = {
         .st_ino = file->st_ino, .device = file->device, .access_modes = ~0u};
     struct question question = {.pid = orphan->pid, .file = file};
     return orphan->started_by_ms >= file->opened_ms &&
            is_yes(heirs, process_has_descriptors(orphan->pid, filter, /* count */ 0)) &&
+           may_belong_to(orphan->pid, locker) &&
            PLANT(OTHER_OPENER_IS_HEIR, true,
                  !handover_find_file(heirs->handover_fd, explains_descriptor, &question));
 }
@@ -83,7 +97,7 @@ bool heirs_adopt(struct heirs *heirs, struct job_groups *groups, struct job_grou
     for (size_t i = 0; i < heirs->orphans.count; i++) {
         const struct orphan *orphan = &heirs->orphans.items[i];
         const struct job_group *known = job_groups_find(groups, JOB_KEY_OF_PROCESS(orphan->pid));
-        if (!job_group_is_at_or_below(known, root) && is_heir(heirs, orphan, file)) {
+        if (!job_group_is_at_or_below(known, root) && is_heir(heirs, orphan, file, root->user)) {
             has_gained |= job_family_adopt(groups, root, orphan->pid);
         }
     }

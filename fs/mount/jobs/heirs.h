@@ -7,7 +7,8 @@
  *
  * /proc shows which file a descriptor is of, but not which open(2) has made it. So an heir is a process that has the file open,
  * has started after the family opened it, has lost its parent, and neither is nor descends from a living opener of that file.
- * The last condition spares a second `flock L` that waits.
+ * The last condition spares a second `flock L` that waits. Since none of this is a proof, an heir must also have the locker's user,
+ * unless that is root.
  */
 #pragma once
 
