@@ -102,6 +102,16 @@ PYTHON
     done
 }
 
+@test "a mount starts and ends although its caller ignores SIGCHLD" {
+    start_at_level 24
+    printf '#!/bin/bash\ntrap "" CHLD\nexec %s "$@"\n' "$QUORUMFS_BIN/quorumfs" >"$T/ignoring"
+    chmod +x "$T/ignoring"
+    PROGRAM=$T/ignoring mount_with a "$(servers 1)"
+    prints /.quorumfs/root root_of a
+    umount "$A"
+    wait "${HOLDERS[a]}"
+}
+
 @test "below level 24 a mount has the plain root, and a file handle of that root leads nowhere on other mounts" {
     start_at_level 23
     mount_tree a
