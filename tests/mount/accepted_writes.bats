@@ -12,6 +12,10 @@ export CASES=accepted_writes.py
     play full_disk
 }
 
+@test "an exit waits for room only once, however many files it closes" {
+    play exit_with_many_files
+}
+
 @test "a second redirection does not empty a file whose data waits for room" {
     play second_writer
 }
