@@ -21,11 +21,19 @@ def frame(message):
     return head + struct.pack('>Q', checksum(head + message, len(head + message))) + message
 
 
-# The fields are version, host, takes_stale and release.
-hello = field(1, b'\x08\x01' + field(5, b'old-host') + b'\x50\x01' + field(30, sys.argv[2].encode()))
-with socket.socket(socket.AF_UNIX) as connection:
-    connection.connect(sys.argv[1])
-    connection.sendall(frame(hello))
-    reply = connection.makefile('rb')
-    is_welcome = reply.read(HEAD_BYTES + 1)[-1] >> 3 == WELCOME
-    print('welcome' if is_welcome else reply.read().decode('ascii', 'ignore').replace('\0', ''))
+def hello(release, more=b''):
+    # The fields are version, host, takes_stale and release.
+    return field(1, b'\x08\x01' + field(5, b'old-host') + b'\x50\x01' + field(30, release.encode()) + more)
+
+
+def main():
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.connect(sys.argv[1])
+        connection.sendall(frame(hello(sys.argv[2])))
+        reply = connection.makefile('rb')
+        is_welcome = reply.read(HEAD_BYTES + 1)[-1] >> 3 == WELCOME
+        print('welcome' if is_welcome else reply.read().decode('ascii', 'ignore').replace('\0', ''))
+
+
+if __name__ == '__main__':
+    main()

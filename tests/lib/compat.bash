@@ -23,3 +23,6 @@ dump_tree()
     python3 "${BASH_SOURCE[0]%/*}/../cluster/compat/dump.py" "$T/a" "$@"
     [ ! -d "$T/a/past" ] || dump_past
 }
+
+# first_try PATH [SESSION PASSWORD]: see first_try.py.
+first_try() { timeout 60 python3 -IBS "${BASH_SOURCE[0]%/*}/../cluster/compat/first_try.py" "$T/1/sock" "$@"; }

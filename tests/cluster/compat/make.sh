@@ -20,7 +20,7 @@ make_files()
     cd "$T/a"
     mkdir -p etc/app linked 'name with space' acl quota jobs locks
     setfattr -n user.znode.lifetime -v lock locks
-    flock locks/flock true
+    setsid -w flock locks/flock true
     setfattr -n user.znode.lifetime -v job jobs
     echo v1 >etc/app/conf
     chown 1000:100 etc/app/conf
@@ -29,7 +29,7 @@ make_files()
     setfattr -n trusted.mark -v 1 etc/app/conf
     echo text >'name with space/ümlaut'
     touch -d '1999-12-31 23:59:59.123456789 UTC' empty
-    touch "$(printf 'l%.0s' {1..300})"
+    ctl 1 create "/$(printf 'l%.0s' {1..300})" '' >/dev/null
     bytes 1000000 >large1
     bytes 5000000 >large5
     chmod 4755 large1
@@ -146,6 +146,41 @@ stop_batches()
     ctl 1 deploy --batch 1 --canary moved --message second "$T/conf" /batches/conf || [ $? = 3 ]
 }
 
+# expire_session NAME: leaves the answers of an expired session in the tree, and its id and password in /kept/NAME.session.
+expire_session()
+{
+    touch "$T/a/kept/$1"
+    first_try "/kept/$1" >"$T/session"
+    tail -n 1 "$T/session" >"$T/a/kept/$1.session"
+    wait_for 30 grep "event=session_expired session=$(cut -d ' ' -f 1 "$T/a/kept/$1.session") " "$T/1/log"
+}
+
+# Leaves a directory that exceeds its quota, a file that has inherited an ACL, and a private file.
+make_limited_files()
+{
+    ctl 1 create --dir /exceeded
+    ctl 1 quota --bytes 1000 /exceeded
+    {
+        printf '%0800d' 0
+        ctl 1 create /exceeded/first "$(printf '%0800d' 0)" >/dev/null
+    } >"$T/a/exceeded/accepted"
+    ctl 1 create --dir /application
+    ctl 1 acl --set ip:127.0.0.0/8:cdrwa /application
+    echo inherited | install -m 600 /dev/stdin "$T/a/application/file"
+    echo private | install -m 600 /dev/stdin "$T/a/private"
+}
+
+# Leaves the report of an agent whose user may only read.
+watch_as_bystander()
+{
+    chmod 755 "$T"
+    ctl 1 history --create --keep 3650d /read
+    ctl 1 create /read/conf v1
+    in_background setpriv --reuid 1500 --regid 1500 --clear-groups "$QUORUMFS_BIN/quorumctl" --server "$(servers)" \
+        watch --name reader --exec true /read/conf
+    wait_for 20 ctl 1 rollout status --hosts 1 /read
+}
+
 # rollout_shows PATH FILTER
 rollout_shows() { { ctl 1 --json rollout status "$1" || true; } | jq -en "input | $2"; }
 
@@ -178,6 +213,8 @@ OPTIONS='-o publish_after=1' mount_tree timed 1
 leave_open open-in-store
 make_files
 make_nodes >/dev/null
+mkdir "$T/a/kept"
+expire_session in-store
 deploy v1 >/dev/null
 ctl 1 verify >/dev/null
 stop_replica 1
@@ -194,6 +231,9 @@ ctl 1 once /nightly.runs -- true
 begin_rollback >/dev/null
 change_files
 leave_open open-in-log
+make_limited_files >/dev/null
+watch_as_bystander >/dev/null
+expire_session in-log
 sync "$T/a"
 dump_tree extended >"$T/listing"
 ctl 1 snapshot save --with-keys - >"$name.snapshot"
