@@ -37,6 +37,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(child.len > 0 || !(command_line_is_mkdir(&child) || command_line_makes_parents(&child)));
     CHECK(!command_line_is_mkdir(&child) || memmem(child.text, child.len, "mkdir", 5) != NULL);
     CHECK(!command_line_makes_parents(&child) || memchr(child.text, 'p', child.len) != NULL);
+    CHECK(!command_line_only_tries(&parent, &child) ||
+          (command_line_is_shell(&parent) && child.len > 0));
     if (command_line_wraps(&parent, &child, &tail)) {
         CHECK(tail.len <= parent.len &&
               memcmp(parent.text + parent.len - tail.len, tail.text, tail.len) == 0);

@@ -62,6 +62,25 @@ is_taken()
     done
 }
 
+@test "a loop under timeout, xargs, and ln in a session of its own lock for the calling script" {
+    local form
+    for form in "timeout 60 sh -c 'until mkdir \$A/locks/l; do sleep 1; done'" 'echo $A/locks/l | timeout 60 xargs mkdir' \
+        'setsid -w ln -s x $A/locks/l'; do
+        start_job "$form"
+        is_taken l
+        fails_with busy setsid -w rm -d "$A/locks/l"
+        kill -9 -- -$!
+        wait_for 20 lists "$A/locks"
+    done
+}
+
+@test "the lock of a shell that works under it, or that leads a session, ends with that shell" {
+    timeout 60 sh -c 'until mkdir "$0"; do sleep 1; done; ls "$0"' "$A/locks/works"
+    setsid -w sh -c 'mkdir "$0" && echo done' "$A/locks/cron"
+    setsid -w sh -c 'ln -s x "$0"; exit' "$A/locks/link"
+    wait_for 20 lists "$A/locks"
+}
+
 @test "a lock that is typed at a prompt stays until it is removed" {
     python <<'PYTHON'
 import pty

@@ -97,6 +97,38 @@ TEST(the_directory_part_ends_before_the_last_name)
     assert_int_equal(command_line_dir_len("../q/backup//"), 5);
 }
 
+TEST(a_shell_that_only_tries_to_lock_does_no_work)
+{
+    static const struct {
+        const char *line;
+        bool only_tries;
+    } rows[] = {
+        {"sh~-c~until mkdir L; do sleep 1; done~", true},
+        {"/bin/bash~-ec~while ! mkdir \"$0\" 2>&1\ndo echo busy >&2; sleep 1\ndone~L~", true},
+        {"sh~-c~for i in $(seq 9); do mkdir L && exit; sleep 1; done; exit 1~", true},
+        {"sh~-c~n=0; until why=$(mkdir L); do n=$((n + 1)); sleep $n; done~", true},
+        {"sh~-c~mkdir L && echo $$ >L/pid~", true},
+        {"sh~-c~until mkdir L; do sleep 1; done; backup~", false},
+        {"sh~-c~until mkdir L; do sleep 1; done; sleep 9~", false},
+        {"sh~-c~mkdir L; while :; do sleep 1; done~", false},
+        {"sh~-c~mkdir L && TZ=UTC backup~", false},
+        {"sh~-c~mkdir L && echo $(backup)~", false},
+        {"sh~-c~mkdir L && mkdir data~", false},
+        {"sh~-c~mkdir L; echo $((~", true},
+        {"sh~mkdir~", false},
+        {"sh~-c~", false},
+        {"perl~-c~mkdir L~", false},
+        {"", false},
+    };
+    const struct command_line child = line_of("mkdir~L~");
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct command_line line = line_of(rows[i].line);
+        if (command_line_only_tries(&line, &child) != rows[i].only_tries) {
+            fail_msg("%s", rows[i].line);
+        }
+    }
+}
+
 TEST(wrappers_end_at_the_first_process_that_has_other_work)
 {
     static const struct {
@@ -107,6 +139,7 @@ TEST(wrappers_end_at_the_first_process_that_has_other_work)
         {{"sh~nightly~", "timeout~1h~nightly~"}, 0},
         {{"sh~-c~mkdir \"$L\" 2>&1~", "su~-c~mkdir \"$L\" 2>&1~", "sh~nightly~"}, 2},
         {{"timeout~10~mkdir~L~", "su~-c~timeout 10 mkdir L~", "sh~nightly~"}, 2},
+        {{"xargs~-n1~mkdir~", "timeout~9~xargs~-n1~mkdir~", "sh~nightly~"}, 2},
         {{"sh~-c~mkdir L && backup~"}, 0},
         {{"sh~-c~mkdir L; backup~"}, 0},
         {{"sh~-c~mkdir L\nbackup~"}, 0},
