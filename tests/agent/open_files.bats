@@ -86,3 +86,34 @@ start()
     q rollout all /config/app
     installs conf $'half\nrest'
 }
+
+# lose_state WHAT OPTION...: restarts the agent without these files of its state, while conf is open.
+lose_state()
+{
+    local lost=$1
+    shift
+    start
+    agent /config/app --install "$T/etc" "$@"
+    installs conf v1
+    echo one >"$APP/other"
+    installs other one
+    kill "$AGENT"
+    wait "$AGENT" || true
+    begin conf half
+    # shellcheck disable=SC2086 # several names
+    rm -r $lost
+    agent /config/app --install "$T/etc" "$@"
+    wait_for 20 grep -q 'still being written' web1.log
+    sleep 1 # duration: an installation would follow the line in the log
+    prints v1 cat etc/conf
+    exec 7>&-
+    installs conf half
+}
+
+@test "an agent that has lost its state does not delete its copy of an open file" {
+    lose_state state --delete
+}
+
+@test "an agent whose records and data were lost to a full disk keeps its copy of an open file" {
+    lose_state 'state/watch/whole state/watch/data'
+}

@@ -23,6 +23,7 @@ struct checkout {
     bool has_new_times;     /* the files get the present time instead of that of their nodes */
     bool saves_space;       /* keep no data for the next copy */
     bool omits_secrets;     /* leave out each .qsecrets */
+    bool deletes;           /* see host_rules */
     size_t nodes_max;       /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
     uint64_t bytes_max;     /* limit on the total data size; 0 means no limit */
     uint64_t known_listing; /* the `listing` of a state of which the caller needs no copy, or 0 */

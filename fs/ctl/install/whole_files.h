@@ -29,14 +29,14 @@ NAMED_ARRAY(whole_list, struct whole_file);
 
 /* The records of one copy. Start with a zeroed struct. */
 struct whole_files {
-    bool is_known; /* false if an earlier copy was made, but its records are missing */
+    bool is_known; /* false without records, if leaving a file out could remove it from the host */
     struct whole_list earlier;
     struct whole_list now;
 };
 
 /* These block. whole_files_save replaces the records only if the copy is complete. Otherwise it protects the data of the
- * earlier ones, so call it before fetch_end. */
-void whole_files_load(struct whole_files *files, struct workdir *workdir);
+ * earlier ones, so call it before fetch_end. `deletes` says that the host loses its own files if the copy lacks them. */
+void whole_files_load(struct whole_files *files, struct workdir *workdir, bool deletes);
 void whole_files_save(const struct whole_files *files, struct workdir *workdir, struct fetch *fetch,
                       bool is_complete);
 

@@ -8,6 +8,8 @@
 
 /* The agent keeps to this subdirectory of --state, so a mistaken --state harms no other files. */
 #define WORKDIR_NAME "watch"
+/* The manifest of the last installation. */
+#define WORKDIR_INSTALLED "installed"
 
 struct workdir {
     bool is_lasting;
