@@ -20,6 +20,10 @@ export CASES=accepted_writes.py
     play second_writer
 }
 
+@test "fallocate and futimens together change only the mtime" {
+    play only_times
+}
+
 @test "a locked job's output waits for room only as long as its close" {
     play locked_job
 }
