@@ -105,3 +105,19 @@ setup()
     [ "$(cat "$A/own/f" "$A/was/f")" = $'three\none' ]
     ctl 1 key rm k
 }
+
+@test "an open file that leaves the key's path and comes back is still published in time" {
+    mkdir "$A/own"
+    echo old >"$A/own/f"
+    ctl 1 key add k --path /own >"$T/k.key"
+    mount_with k -o "key=$T/k.key,publish_after=3" "127.0.0.1:${CLIENT_PORTS[1]}"
+    exec 7<>"$T/k/f"
+    echo new >&7
+    mv "$A/own/f" "$A/outside/f"
+    sleep 0.5 # duration: several ticks of the mount's timer
+    mv "$A/outside/f" "$A/own/f"
+    wait_for 10 test -e "$T/k/f"
+    wait_for 20 prints new cat "$A/own/f"
+    exec 7>&-
+    ctl 1 key rm k
+}
