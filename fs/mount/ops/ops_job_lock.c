@@ -86,12 +86,10 @@ static void release(fuse_req_t req, const struct fuse_file_info *fi)
     ops_lock_change(req, fi, &unlock);
 }
 
-void ops_ioctl(fuse_req_t req, fuse_ino_t nodeid, unsigned int command, void *address,
-               struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_len,
-               size_t out_len)
+void ops_ioctl(fuse_req_t req, unsigned int command, const struct fuse_file_info *fi,
+               const void *in, size_t in_len)
 {
     struct job_lock asked;
-    (void)nodeid, (void)address, (void)flags, (void)out_len;
     bool has_locks = !task_mount(req)->options->nolock;
     if (has_locks && command == JOB_LOCK_TAKE && in_len == sizeof asked) {
         memcpy(&asked, in, sizeof asked);
