@@ -4,8 +4,9 @@
 # The packages of this build replace those of the last release, by the steps of the manual; a stage of `make soak`.
 # Machines 1 to 3 have a replica and a mount, and 4 has only a mount, with a key and a mirror, and a watch. All of them
 # keep writing. Meanwhile a job holds a lock, and the last release's deploy of a template with a secret bakes. Machine 5 has a script
-# with a mkdir lock under stop_jobs. Before that, all machines try the new packages, and go back, while a log stays
-# open, a lock is held, a service is registered, a leader has a floating address, a queue has jobs, and `once` has a record.
+# with a mkdir lock under stop_jobs. Before that, all machines try the new packages at the old feature level, and go back.
+# Meanwhile a log stays open, locks are held, a job of `once` runs, an agent installs files, a service is registered, a leader
+# has a floating address, and a queue has jobs. A ZooKeeper client keeps one session through all of this.
 #
 # OLD_DEBS and NEW_DEBS name directories with existing packages.
 
@@ -41,7 +42,7 @@ teardown()
     local i
     if [ -z "${BATS_TEST_COMPLETED:-}" ]; then
         for i in "${MACHINES[@]}"; do
-            at "$i" sh -c 'tail /root/errors /root/said; journalctl -n 30 -t quorumd -t quorumfs' || true
+            at "$i" sh -c 'tail /root/errors /root/said /root/*.errors; journalctl -n 30 -t quorumd -t quorumfs' || true
         done
     fi
     [ -z "${CONTAINER_HOST_PID:-}" ] || end_container_host
@@ -111,6 +112,11 @@ mkdir -p /etc/quorumfs/watches
 printf '%s\n' 'mount = /mnt/q' 'path = /config/app' 'exec = cp -aT "$QUORUMFS_DIR" /root/app' >/etc/quorumfs/watches/app.conf
 systemctl enable --now quorumfs-watch@app
 SCRIPT
+    at 3 sh -e <<'SCRIPT'
+mkdir -p /etc/quorumfs/watches
+printf '%s\n' 'path = /config/app' 'install = /etc/app' 'permissions = host' >/etc/quorumfs/watches/app.conf
+systemctl enable --now quorumfs-watch@app
+SCRIPT
 }
 
 start_lock_and_bake()
@@ -145,9 +151,10 @@ lock_and_bake_have_lasted()
 
 a_deploy_arrives()
 {
-    wait_for 120 at 1 quorumctl rollout status --hosts 1 /config/app
+    wait_for 120 at 1 quorumctl rollout status --hosts 2 /config/app
     at 1 sh -ec 'date +%s%N >/root/app/conf; quorumctl deploy -w 60 /root/app /config/app'
     prints "$(at 1 cat /root/app/conf)" at 4 cat /root/app/conf
+    prints "$output" at 3 cat /etc/app/conf
 }
 
 all_have_mounted()
@@ -191,6 +198,7 @@ all_go_on()
     for i in "${MACHINES[@]}"; do
         wait_for 120 has_rounds "$i" $(($(rounds "$i") + 10))
     done
+    client_goes_on
     a_deploy_arrives
 }
 
@@ -208,11 +216,26 @@ runs_installed()
     pid=$(at "$1" pgrep -x "$2") && [[ $(at "$1" readlink "/proc/$pid/exe") == */"$2" ]]
 }
 
-# install_packages N DIRECTORY
-install_packages()
+# copy_packages N DIRECTORY
+copy_packages()
 {
     at "$1" sh -c 'rm -rf /root/debs; mkdir /root/debs'
     on_host cp "$2"/quorumfs{,-server}_*.deb "/mnt/$1/root/debs"
+}
+
+# unpack_packages N DIRECTORY: puts their programs into /root/unpacked/usr, as the manual does with an archive.
+unpack_packages()
+{
+    copy_packages "$@"
+    at "$1" find /root/debs -name '*.deb' -exec dpkg --extract {} /root/unpacked ';'
+}
+
+unpacked() { at "$1" env PATH=/root/unpacked/usr/bin:/root/unpacked/usr/sbin "${@:2}"; }
+
+# install_packages N DIRECTORY
+install_packages()
+{
+    copy_packages "$@"
     at "$1" sh -c 'DEBIAN_FRONTEND=noninteractive dpkg --force-unsafe-io --no-triggers -i /root/debs/*.deb'
 }
 
@@ -246,6 +269,52 @@ stand_for_address()
 }
 
 has_address() { [ -n "$(at "$1" ip -o address show to 10.78.0.10)" ]; }
+
+start_client()
+{
+    at 1 quorumctl create --plain /zk
+    at 1 quorumctl acl --set world:anyone:cdrwa /zk
+    on_host cp "$BATS_TEST_DIRNAME/zookeeper_client.py" /mnt/1/root
+    at 1 systemd-run --unit client --remain-after-exit -p StandardOutput=file:/root/counted -p StandardError=file:/root/client.errors \
+        /usr/bin/python3 /root/zookeeper_client.py /root/client.stop
+    wait_for 60 at 1 test -s /root/counted
+}
+
+counted() { at 1 tail -n 1 /root/counted; }
+has_counted() { [ "$(counted)" -gt "$1" ]; }
+client_goes_on() { wait_for 60 has_counted "$(counted)"; }
+
+# has_succeeded N UNIT: for a unit with --remain-after-exit.
+has_succeeded() { prints exited at "$1" systemctl show --value -p SubState "$2"; }
+
+end_client()
+{
+    client_goes_on
+    at 1 touch /root/client.stop
+    wait_for 60 has_succeeded 1 client
+    prints "$(counted)" at 2 quorumctl get /zk/counter
+}
+
+# start_job N NAME COMMAND...: the command runs a job that appends to /mnt/q/NAME.log until end_job.
+start_job()
+{
+    # shellcheck disable=SC2016 # for the inner shell
+    at "$1" tee /root/job >/dev/null <<<'i=0
+until [ -e "/root/$1.stop" ]; do echo $((i += 1)) >>"/mnt/q/$1.log"; sleep 0.2; done # pace
+echo $i >"/root/$1.lines"'
+    at "$1" systemd-run --unit "$2" --remain-after-exit -p "StandardError=file:/root/$2.errors" "${@:3}" sh -e /root/job "$2"
+    wait_for 60 at 1 test -s "/mnt/q/$2.log"
+}
+
+# end_job N NAME: the job has not been stopped, and another host has all its lines.
+end_job()
+{
+    at "$1" touch "/root/$2.stop"
+    wait_for 60 has_succeeded "$1" "$2"
+    at "$1" sync /mnt/q
+    at 1 sync /mnt/q
+    at 1 cat "/mnt/q/$2.log" | cmp - <(seq "$(at "$1" cat "/root/$2.lines")")
+}
 
 # The log is on a mount of fstab, and no line of it is published before its end.
 open_log()
@@ -283,6 +352,9 @@ SCRIPT
     wait_for 60 registration_and_leader
     registration_and_leader >"$T/services"
     open_log
+    start_job 2 old-flock flock /mnt/q/old.lock
+    start_job 4 old-once quorumctl once --per 1d /mnt/q/old-once.runs --
+    start_client
     queue put old
     DAY=$(date +%F)
     prints ran at 4 quorumctl once --per 1d /mnt/q/old.runs -- echo ran
@@ -306,6 +378,12 @@ use_services_with_new_programs()
     prints ran at 4 quorumctl once --per 1d /mnt/q/new.runs -c 'echo ran'
     has_address 4
     at 1 systemctl stop address
+    run -1 at 1 flock -n /mnt/q/old.lock true
+    end_job 2 old-flock
+    end_job 4 old-once
+    skips_today /mnt/q/old-once.runs
+    end_job 2 on-old-mount
+    end_job 4 on-new-mount
     close_log
 }
 
@@ -320,38 +398,67 @@ services_have_lasted()
     skips_today /mnt/q/new.runs
 }
 
-# docs/using/upgrading.md, "Going back to the previous release"
+# prepare_way_back N: the steps of the changelog, and the checks of the manual.
+prepare_way_back()
+{
+    unpack_packages "$1" "$OLD_DEBS"
+    if [ "$1" = 4 ]; then
+        at 4 sed -i '/^OPTIONS=/s/$/,stop_jobs,session_timeout=60/' /etc/quorumfs/mounts/q
+    else
+        at "$1" sed -i 's/,bg/&,stop_jobs,session_timeout=60/' /etc/fstab
+        prints 'configuration is good*' unpacked "$1" quorumd --config /etc/quorumfs/quorumd.conf --check
+    fi
+    at "$1" systemctl daemon-reload
+    [ "$1" != 3 ] || unpacked 3 quorumctl watch --file /etc/quorumfs/watches/app.conf --dry-run
+}
+
+# docs/using/upgrading.md
 try_and_go_back()
 {
     local i level version
     level=$(at 1 quorumctl --json status | jq .feature_level)
     version=$(at 1 quorumd --version)
     start_services
+    a_deploy_arrives
+    unpack_packages 1 "$NEW_DEBS"
+    unpacked 1 quorumctl hosts --check-upgrade
+    at 1 quorumctl snapshot save --with-keys /root/before.snapshot
     at 3 sed -i "1i feature_level = $level" /etc/quorumfs/quorumd.conf
     install_packages 2 "$NEW_DEBS"
-    for i in 1 3 4; do
-        install_new_packages "$i"
-    done
+    run -0 install_new_packages 1
+    [[ $output == *"set 'plain = loopback' first"* ]] # Only for 0.11.0, which admits the client without that line.
+    at 1 sed -i '1i plain = loopback' /etc/quorumfs/quorumd.conf
+    install_new_packages 3
+    install_new_packages 4
+    start_job 2 on-old-mount quorumctl once --per 1d /mnt/q/on-old-mount.runs --
+    start_job 4 on-new-mount quorumctl once --per 1d /mnt/q/on-new-mount.runs --
     for i in 1 2 3; do
         restart_replica "$i"
+        client_goes_on
     done
+    a_deploy_arrives
+    at 3 systemctl restart quorumfs-watch@app
     at 4 systemctl restart quorumfs-watch@app
     a_deploy_arrives
     at 1 sh -ec 'cat >/mnt/q/large' <"$T/large"
     use_services_with_new_programs
     prints "$level" at 1 sh -c 'quorumctl --json status | jq .feature_level'
 
+    prepare_way_back 4
     install_packages 4 "$OLD_DEBS"
     at 4 systemctl restart quorumfs@q quorumfs-watch@app
     at 3 sed -i /^feature_level/d /etc/quorumfs/quorumd.conf
     for i in 1 2 3; do
+        prepare_way_back "$i"
         install_packages "$i" "$OLD_DEBS"
         # In a container, an unmount does not reach the replica's mount namespace. So the replica starts without the mount.
         at "$i" systemctl stop mnt-q.mount
         restart_replica "$i"
         at "$i" systemctl start mnt-q.mount
         prints "$version" at "$i" quorumd --version
+        client_goes_on
     done
+    at 3 systemctl restart quorumfs-watch@app
     all_have_mounted
     a_deploy_arrives
     at 4 cat /mnt/q/large | cmp - "$T/large"
@@ -405,8 +512,10 @@ has_everything()
         wait_for 60 has_newest_level "$i"
     done
     all_go_on
+    at 3 systemctl restart quorumfs-watch@app
     at 4 systemctl restart quorumfs-watch@app
     all_go_on
+    end_client
 
     for i in "${MACHINES[@]}"; do
         end_writer "$i"
