@@ -2,14 +2,15 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # A stage of `make soak`: runs the last release's own end-to-end tests against the programs of this tree, or those in NEW_BIN.
-# These are its bats files of `make test`, and all its tests of quorumctl, locks, agents and deploys. Each failure must stand in
-# previous_release.txt. ONLY='word...' selects other files.
+# These are its bats files of `make test`, all its tests of quorumctl, locks, agents and deploys, and those that run the recipes of
+# its guides. Each failure must stand in previous_release.txt. ONLY='word...' selects other files.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 release=$(<tests/last_release)
 # The files of those subjects, by their paths in that release.
-subjects=(tests/{ctl,locks,agent,deploy}/ tests/packaging/examples)
+subjects=(tests/{ctl,locks,agent,deploy}/ tests/packaging/{examples,discovery,floating_address,queue}
+    tests/cluster/{audit,members,recover,sites,take_over}. tests/mount/{recipes,safe_forms} tests/clients/move)
 accepted=$PWD/tests/previous_release.txt
 : "${NEW_BIN:=$PWD/build/release/bin}"
 make -s -j"$(nproc)" all
@@ -21,6 +22,17 @@ git archive "$release" | tar -C "$old" -x
 cd "$old"
 # The upgrade step for ZooKeeper clients.
 sed -i "/^            printf 'http = /i [[ \${SETTINGS:-} == *'plain = '* ]] || echo 'plain = loopback'" tests/lib/ensemble.bash
+# The changelog's options for an error in an outage, and for a short session. Without them, many tests wait for their time limit.
+options=soft,session_timeout=10
+sed -i "s/quorumfs}\?\" -f /&-o $options /" tests/lib/{ensemble,mounts,netns}.bash
+sed -i "s|/quorumfs', '-f', |&'-o', '$options', |" tests/promises/world.py
+# An agent now has a lasting state by default, which must not reach the next test or stay on this machine.
+# shellcheck disable=SC2016 # for that file
+sed -i '/^    COUNT=0$/a export XDG_STATE_HOME=$T/default-state' tests/lib/ensemble.bash
+# Many tests read an old version from its start, and a busy machine would make that a rewind.
+export QUORUMFS_REWIND_MS=3600000
+sed -n 's/^skip: //p' "$accepted" >skipped
+sed -i "/^    setup\$/a ! grep -qxF -e \"\${names[\$1]}\" '$old/skipped' || skip 'see previous_release.txt'" tests/bats.bash
 make -s -j"$(nproc)" everything >/dev/null
 # The tests with systemd make their packages of this directory.
 cp "$NEW_BIN"/quorum* build/release/bin

@@ -139,7 +139,6 @@ SCRIPT
 
 lock_and_bake_have_lasted()
 {
-    at 4 test ! -e /root/baked.status
     wait_for 600 at 4 test -s /root/baked.status
     prints $'0\nnew own' at 4 cat /root/baked.status /etc/baked/conf
     at 4 systemctl is-active job
@@ -511,6 +510,7 @@ has_everything()
     for i in 1 2 3; do
         wait_for 60 has_newest_level "$i"
     done
+    at 4 test ! -e /root/baked.status # The bake spans the whole upgrade.
     all_go_on
     at 3 systemctl restart quorumfs-watch@app
     at 4 systemctl restart quorumfs-watch@app
