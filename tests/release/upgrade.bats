@@ -109,7 +109,8 @@ start_watch()
     at 1 sh -ec 'mkdir -p /mnt/q/config/app /root/app; quorumctl history --keep 1d /config'
     at 4 sh -e <<'SCRIPT'
 mkdir -p /etc/quorumfs/watches
-printf '%s\n' 'mount = /mnt/q' 'path = /config/app' 'exec = cp -aT "$QUORUMFS_DIR" /root/app' >/etc/quorumfs/watches/app.conf
+printf '%s\n' 'mount = /mnt/q' 'path = /config/app' 'recursive = true' \
+    'exec = cp -aT "$QUORUMFS_DIR" /root/app' >/etc/quorumfs/watches/app.conf
 systemctl enable --now quorumfs-watch@app
 SCRIPT
     at 3 sh -e <<'SCRIPT'
