@@ -316,3 +316,30 @@ servers_have_lost_nothing()
         cut_power "$machine"
     done
 }
+
+@test "a boot on either kernel mounts the lines of fstab for a container, a bind mount and an automount" {
+    roots() { at "$machine" "findmnt --noheadings --output FSROOT --types fuse.quorumfs --mountpoint $1"; }
+    for machine in host3 host1; do
+        new_disk "$machine" raw "$IMAGE/disk"
+        boot "$machine"
+        tar c -C "$BATS_TEST_DIRNAME/guest" . | at "$machine" 'tar x --no-overwrite-dir -C /usr/local/bin'
+        at "$machine" 'tar xz --strip-components 1' <"$ARCHIVE"
+        at "$machine" './install.sh; quorumctl setup 127.0.0.1; systemctl enable --now quorumd; mkdir /mnt/{q,auto} /srv/site
+            printf "unix:/run/quorumfs/quorumd.sock %s quorumfs _netdev,bg,x-systemd.after=quorumd.service%s 0 0\n" \
+                /mnt/q "" /mnt/auto ,x-systemd.automount,x-systemd.idle-timeout=10 >>/etc/fstab
+            mount /mnt/q; mkdir /mnt/q/site; echo page >/mnt/q/site/page'
+        at "$machine" "echo $(block_text bind-in-fstab | xargs) >>/etc/fstab; systemctl daemon-reload"
+        start_docker "$machine"
+        start_container "$machine" container /mnt/q
+        reboot "$machine"
+        prints /.quorumfs/root roots /mnt/q
+        prints $'page\nsaved' at "$machine" 'cat /srv/site/page /mnt/q/container.state'
+        await prints $'first\nlast\nfirst' at "$machine" 'cat /mnt/q/container.journal'
+        for _ in 1 2; do
+            await at "$machine" 'test "$(systemctl is-active mnt-auto.mount)" = inactive'
+            prints $'page\n* /.quorumfs/root /mnt/auto *' at "$machine" 'cd /mnt/auto; cat site/page; grep "/mnt/auto .*fuse" /proc/self/mountinfo'
+        done
+        note "Linux $(at "$machine" 'uname -r'): done after $SECONDS s"
+        cut_power "$machine"
+    done
+}
