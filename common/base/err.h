@@ -59,7 +59,9 @@
     X(KEY_READ_ONLY, 53, EROFS, "the key of this host is read-only")                               \
     X(NOT_ADMIN, 54, EPERM, "needs root on the host of a replica, or a key with --admin")          \
     X(KEY_LIMITED, 55, EACCES, "ZooKeeper clients need a key without limits")                      \
-    X(PLAIN, 56, EPERM, "not encrypted: other hosts need a key from 'quorumctl key add'")          \
+    X(PLAIN, 56, EPERM,                                                                            \
+      "not encrypted: other hosts need a key from 'quorumctl key add', "                           \
+      "in -o key=FILE or --key FILE")                                                              \
     X(KEY_NOT_REPLACED, 57, EINVAL, "the key has no new secret: run quorumctl key replace first")  \
     /* Tree. */                                                                                    \
     X(NO_NODE, 60, ENOENT, "no such node")                                                         \

@@ -156,7 +156,7 @@ is_refused()
     chmod 600 "$T/wrong" "$T/unknown"
     in_background is_refused 4 "key=$T/wrong" "10.77.0.1:"
     in_background is_refused 5 "key=$T/unknown" "'other'"
-    in_background is_refused 6 ro "not encrypted: other hosts need a key"
+    in_background is_refused 6 ro "not encrypted: other hosts need a key from 'quorumctl key add', in -o key=FILE"
     wait_all "${OTHERS[@]}"
     chmod 644 "$T/wrong"
     run -1 ctl_at 4 --server 10.77.0.1 --key "$T/wrong" status
