@@ -80,7 +80,7 @@ static inline ProtobufCBinaryData wire_text(const char *text)
     return wire_bytes(text, strlen(text));
 }
 
-/* Returns the lifetime of a node. Only for 0.11.0, whose replicas send it in two fields. */
+/* Returns the lifetime of a node, which takes two fields. */
 static inline Wire__Lifetime wire_lifetime(const Wire__Attr *attr)
 {
     return attr->has_lifetime_lock ? WIRE__LIFETIME__LIFETIME_LOCK : attr->lifetime;

@@ -5,8 +5,10 @@
  */
 #include "server/native/subtrees.h"
 
+#include "common/wire/digest.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
+#include "server/native/native.h"
 #include "server/native/recent_data.h"
 #include "tests/lib/bound_client.h"
 
@@ -196,4 +198,17 @@ TEST_F(a_mirror_can_read_a_replaced_version_for_a_while_and_then_gets_the_presen
     recent_data_expire(the_fixture->replica->recent_data,
                        the_fixture->now_ms + RECENT_DATA_KEEP_MS);
     assert_int_equal(read_wanted(first.ino, first.mzxid), 'b');
+}
+
+/* A mirror takes a node for unchanged by its azxid and ctime. So with another digest, a saved copy would never catch up. */
+TEST(a_lock_directory_has_the_digest_that_the_files_of_mirrors_have)
+{
+    const struct node_attr dir = {.ino = 7, .kind = NODE_DIR, .lifetime = LIFE_LOCK};
+    const Wire__Attr *saved = WIRE(Attr, attr, .ino = 7, .kind = WIRE__KIND__KIND_DIR,
+                                   .lifetime = WIRE__LIFETIME__LIFETIME_SESSION);
+    Wire__Attr sent;
+
+    assert_int_equal(digest_of_child(16, attr_to_wire(&dir, &sent), 0),
+                     digest_of_child(16, saved, 0));
+    assert_int_equal(wire_lifetime(&sent), WIRE__LIFETIME__LIFETIME_LOCK);
 }
