@@ -117,3 +117,11 @@ lose_state()
 @test "an agent whose records and data were lost to a full disk keeps its copy of an open file" {
     lose_state 'state/watch/whole state/watch/data'
 }
+
+@test "a new host with delete does not wait for an open file that it excludes" {
+    start
+    begin app.log half
+    agent /config/app --install "$T/etc" --delete --exclude '*.log'
+    installs conf v1
+    [ ! -e etc/app.log ]
+}

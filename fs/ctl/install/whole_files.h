@@ -45,8 +45,9 @@ bool whole_files_is_part(const struct ctl *ctl, const Wire__Attr *attr);
 
 /* Gives each open file of the subtree the attributes of its recorded version, and records all files. Afterwards only those
  * files have `stays_open`. `is_top` says that the subtree is the copied path itself. Fails with ERR_BUSY if the records are
- * unknown, or with ERR_MEMORY. */
-enum err whole_files_take(struct whole_files *files, struct subtree *subtree, bool is_top);
+ * unknown and `excludes` (left_out.h) does not cover an open file, or with ERR_MEMORY. */
+enum err whole_files_take(struct whole_files *files, struct subtree *subtree, bool is_top,
+                          const char *const *excludes);
 
 /* True if whole_files_take has found no earlier version of this open file. */
 bool whole_files_is_left_out(const struct subtree_node *node);
