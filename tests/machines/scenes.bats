@@ -318,7 +318,6 @@ servers_have_lost_nothing()
 }
 
 @test "a boot on either kernel mounts the lines of fstab for a container, a bind mount and an automount" {
-    roots() { at "$machine" "findmnt --noheadings --output FSROOT --types fuse.quorumfs --mountpoint $1"; }
     for machine in host3 host1; do
         new_disk "$machine" raw "$IMAGE/disk"
         boot "$machine"
@@ -332,7 +331,7 @@ servers_have_lost_nothing()
         start_docker "$machine"
         start_container "$machine" container /mnt/q
         reboot "$machine"
-        prints /.quorumfs/root roots /mnt/q
+        prints /.quorumfs/root at "$machine" 'findmnt --noheadings --output FSROOT --types fuse.quorumfs --mountpoint /mnt/q'
         prints $'page\nsaved' at "$machine" 'cat /srv/site/page /mnt/q/container.state'
         await prints $'first\nlast\nfirst' at "$machine" 'cat /mnt/q/container.journal'
         for _ in 1 2; do
