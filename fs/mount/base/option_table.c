@@ -274,9 +274,9 @@ static const struct mount_option table[] = {
     {"versions", take_choice, VALUE(versions_off), .on = "off", .off = "on", .show = show_choice,
      .help = "  versions=on|off        whether readers keep the old content of a file that is\n"
              "                         emptied and rewritten (default on)\n"},
-    {"session_timeout", take_seconds, VALUE(session_timeout_ms), .preset = "session_timeout=60",
-     .min = SESSION_TIMEOUT_MS_MIN / 1000u, .max = SESSION_TIMEOUT_MS_MAX / 1000u,
-     .show = show_seconds,
+    {"session_timeout", take_seconds, VALUE(session_timeout_ms), GIVEN(session_timeout_given),
+     .preset = "session_timeout=60", .min = SESSION_TIMEOUT_MS_MIN / 1000u,
+     .max = SESSION_TIMEOUT_MS_MAX / 1000u, .show = show_seconds,
      .help = "  session_timeout=S      end the session after S seconds without contact\n"
              "                         (default 60)\n"},
     {"timeo", take_seconds, VALUE(timeo_ms), .preset = "timeo=10", .min = 1, .max = DAY_S,
