@@ -8,6 +8,7 @@
 
 load ../lib/cases
 export CASES=tail.py
+export QUORUMFS_NAME_CACHE=off # With the cache, paths wait for the invalidations that the test freezes.
 
 @test "an injected MODIFY does not lengthen a file whose last page the kernel still has" {
     play overtaking_length
