@@ -324,8 +324,8 @@ servers_have_lost_nothing()
         tar c -C "$BATS_TEST_DIRNAME/guest" . | at "$machine" 'tar x --no-overwrite-dir -C /usr/local/bin'
         at "$machine" 'tar xz --strip-components 1' <"$ARCHIVE"
         at "$machine" './install.sh; quorumctl setup 127.0.0.1; systemctl enable --now quorumd; mkdir /mnt/{q,auto} /srv/site
-            printf "unix:/run/quorumfs/quorumd.sock %s quorumfs _netdev,bg,x-systemd.after=quorumd.service%s 0 0\n" \
-                /mnt/q "" /mnt/auto ,x-systemd.automount,x-systemd.idle-timeout=10 >>/etc/fstab
+            printf "unix:/run/quorumfs/quorumd.sock %s quorumfs %s 0 0\n" \
+                /mnt/q defaults /mnt/auto _netdev,bg,x-systemd.automount,x-systemd.idle-timeout=10 >>/etc/fstab
             mount /mnt/q; mkdir /mnt/q/site; echo page >/mnt/q/site/page'
         at "$machine" "echo $(block_text bind-in-fstab | xargs) >>/etc/fstab; systemctl daemon-reload"
         start_docker "$machine"

@@ -170,6 +170,19 @@ await grep precious /mnt/q/conf
 SCRIPT
 }
 
+@test "a line of fstab without _netdev waits for the network, and its failure is not that of local-fs.target" {
+    with_a_replica <<'SCRIPT'
+printf "$SOCKET %s quorumfs %s 0 0\n" '/mnt/a\040b' defaults /mnt/optional nofail /mnt/by-hand noauto /mnt/early mirror=/var/lib/copy >/etc/fstab
+systemctl daemon-reload
+mounts() { systemctl show -P "$@" | grep -oE '\bmnt-(a|optional|by|early)\S*' | tr -d '"\\' | sort | xargs; }
+[ "$(mounts Requires local-fs.target)/$(mounts Wants local-fs.target)/$(mounts After local-fs.target)" = mnt-early.mount//mnt-early.mount ]
+[ "$(mounts Requires remote-fs.target)/$(mounts Wants remote-fs.target)" = mnt-ax20b.mount/mnt-optional.mount ]
+systemctl show -P After '/mnt/a b' | grep -w network-online.target
+systemctl start '/mnt/a b'
+[ "$(cat '/mnt/a b/conf')" = precious ]
+SCRIPT
+}
+
 @test "x-systemd.automount mounts the tree at the first access, and again after an unmount" {
     grep -qw autofs /proc/filesystems || skip "the kernel has no autofs"
     with_a_replica <<'SCRIPT'
