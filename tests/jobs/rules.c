@@ -141,7 +141,11 @@ bool rules_check_end(void)
     FOR_EACH_PROC(proc)
     {
         bool is_server = proc->detaches && proc->on_term == TERM_ENDS_WORK;
-        if (!proc->is_in_job || is_server) {
+        if (!proc->is_in_job) {
+            continue;
+        }
+        if (is_server) { /* It has kept the lock until it detached, which a pause can delay. */
+            last_us = MAX(last_us, proc->grouped_us);
             continue;
         }
         if (proc->state == PROC_RUNS) {
