@@ -42,6 +42,11 @@ load ../lib/cases
 }
 
 # bats test_tags=large
+@test "while /proc does not show its job, a lock waits or fails, and is never granted without a guard" {
+    play slow_proc
+}
+
+# bats test_tags=large
 @test "what a script writes under a lock without a job does not outlive that lock" {
     play fenced_without_job
 }
