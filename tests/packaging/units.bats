@@ -172,14 +172,36 @@ SCRIPT
 
 @test "a line of fstab without _netdev waits for the network, and its failure is not that of local-fs.target" {
     with_a_replica <<'SCRIPT'
-printf "$SOCKET %s quorumfs %s 0 0\n" '/mnt/a\040b' defaults /mnt/optional nofail /mnt/by-hand noauto /mnt/early mirror=/var/lib/copy >/etc/fstab
+printf "$SOCKET %s quorumfs %s 0 0\n" '/mnt/a\040b' defaults /mnt/optional nofail /mnt/by-hand noauto /mnt/auto x-systemd.automount \
+    /mnt/early mirror=/var/lib/copy >/etc/fstab
 systemctl daemon-reload
 mounts() { systemctl show -P "$@" | grep -oE '\bmnt-(a|optional|by|early)\S*' | tr -d '"\\' | sort | xargs; }
-[ "$(mounts Requires local-fs.target)/$(mounts Wants local-fs.target)/$(mounts After local-fs.target)" = mnt-early.mount//mnt-early.mount ]
-[ "$(mounts Requires remote-fs.target)/$(mounts Wants remote-fs.target)" = mnt-ax20b.mount/mnt-optional.mount ]
+[ "$(mounts Requires local-fs.target)/$(mounts Wants local-fs.target)" = mnt-early.mount/ ]
+[ "$(mounts After local-fs.target)" = 'mnt-auto.automount mnt-early.mount' ] # systemd sets up each automount before that target.
+[ "$(mounts Requires remote-fs.target)/$(mounts Wants remote-fs.target)" = 'mnt-auto.automount mnt-ax20b.mount/mnt-optional.mount' ]
 systemctl show -P After '/mnt/a b' | grep -w network-online.target
 systemctl start '/mnt/a b'
 [ "$(cat '/mnt/a b/conf')" = precious ]
+SCRIPT
+}
+
+@test "a line of fstab without _netdev keeps an administrator's own unit, and that of a systemd before 244" {
+    with_a_replica <<'SCRIPT'
+printf "$SOCKET %s quorumfs defaults 0 0\n" /mnt/q /mnt/own >/etc/fstab
+printf '%s\n' '[Mount]' "What=$SOCKET" Where=/mnt/own Type=quorumfs >/etc/systemd/system/mnt-own.mount
+systemctl daemon-reload
+[ "$(systemctl show -P FragmentPath /mnt/own)" = /etc/systemd/system/mnt-own.mount ]
+[ "$(systemctl show -P FragmentPath /mnt/q)" = /run/systemd/generator.early/mnt-q.mount ]
+
+: "an old generator reads only /etc/fstab"
+generator=/lib/systemd/system-generators/systemd-fstab-generator
+mv "$generator" /usr/local/lib
+printf '%s\n' '#!/bin/sh' 'exec env -u SYSTEMD_FSTAB /usr/local/lib/systemd-fstab-generator "$@"' | install /dev/stdin "$generator"
+systemctl daemon-reload
+[ "$(systemctl show -P FragmentPath /mnt/q)" = /run/systemd/generator/mnt-q.mount ]
+systemctl show -P Requires local-fs.target | grep -w mnt-q.mount
+systemctl start /mnt/q
+[ "$(cat /mnt/q/conf)" = precious ]
 SCRIPT
 }
 
