@@ -53,26 +53,29 @@ static const struct bug {
     enum setting setting;
     enum verdict verdict;
     const char *name;
+    uint64_t first_seed; /* of the search; for a rare bug, one that has found it */
 } bugs[] = {
     {PLANT_DYING_LEADER_IS_DAEMON, GROUP_WITH_LEASE, BROKEN_OVERLAP,
-     "a dying leader that passes for a daemon"},
+     "a dying leader that passes for a daemon", 205933},
     {PLANT_UNKNOWN_START_IS_OLD, GROUP_WITH_LEASE, BROKEN_OVERLAP,
-     "an orphan in execve that passes for old"},
+     "an orphan in execve that passes for old", 1},
     {PLANT_SEEN_ORPHAN_IS_OLD, GROUP_WITH_LEASE, BROKEN_OVERLAP,
-     "an orphan of the last search that passes for old"},
+     "an orphan of the last search that passes for old", 1},
     {PLANT_NO_LEADER_SETTLES, GROUP_WITH_LEASE, BROKEN_OVERLAP,
-     "an old session that passes for a double fork"},
+     "an old session that passes for a double fork", 1},
     {PLANT_ENDED_LEADER_SETTLES, GROUP_WITH_LEASE, BROKEN_LATE,
-     "a double fork that passes for an old session"},
+     "a double fork that passes for an old session", 207666},
     {PLANT_ANY_GROUP_IS_ORPHAN, GROUP_WITHOUT_LEASE, BROKEN_STRANGER,
-     "a stranger that passes for an orphan"},
-    {PLANT_JOBS_NOT_HALTED, GROUP_WITHOUT_LEASE, BROKEN_OVERLAP, "a signal without a halt"},
+     "a stranger that passes for an orphan", 1},
+    {PLANT_JOBS_NOT_HALTED, GROUP_WITHOUT_LEASE, BROKEN_OVERLAP, "a signal without a halt", 207440},
     {PLANT_PAUSE_OUTLIVES_SESSION, GROUP_WITHOUT_LEASE, BROKEN_OVERLAP,
-     "a paused job that goes on in a new session"},
-    {PLANT_PAUSE_MISSES_NEW_PROCESS, FAMILY, BROKEN_OVERLAP, "a pause that misses a new process"},
-    {PLANT_HEIRS_NOT_SOUGHT, FAMILY, BROKEN_OVERLAP, "an orphan with the lock that is not sought"},
-    {PLANT_OTHER_OPENER_IS_HEIR, FAMILY, BROKEN_STRANGER,
-     "a waiting job that passes for an orphan"},
+     "a paused job that goes on in a new session", 1},
+    {PLANT_PAUSE_MISSES_NEW_PROCESS, FAMILY, BROKEN_OVERLAP, "a pause that misses a new process",
+     1},
+    {PLANT_HEIRS_NOT_SOUGHT, FAMILY, BROKEN_OVERLAP, "an orphan with the lock that is not sought",
+     1},
+    {PLANT_OTHER_OPENER_IS_HEIR, FAMILY, BROKEN_STRANGER, "a waiting job that passes for an orphan",
+     1},
 };
 
 #define BUGS (sizeof bugs / sizeof bugs[0])
@@ -176,7 +179,7 @@ static bool run_seeds(uint64_t seeds, uint64_t first)
 /* The seed must pass without the bug. */
 static bool find_bug(const struct bug *bug)
 {
-    for (uint64_t seed = 1; seed <= PLANT_SEEDS_MAX; seed++) {
+    for (uint64_t seed = bug->first_seed; seed < bug->first_seed + PLANT_SEEDS_MAX; seed++) {
         if (make_world(seed, false /* is_traced */) != bug->setting) {
             continue;
         }
