@@ -80,6 +80,7 @@ rejects()
     in_place v2
 }
 
+# bats test_tags=large
 @test "a check that rewrites all files of its copy leaves the host's own files alone" {
     needs_root
     mkdir -p "$T/etc/sub"
@@ -94,6 +95,7 @@ rejects()
     done
 }
 
+# bats test_tags=large
 @test "a large directory of the host keeps its rights if the check renders a file into it" {
     needs_namespaces
     install -d -m 750 -o 12 -g 34 "$T/etc/private"

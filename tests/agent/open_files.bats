@@ -59,6 +59,8 @@ start()
     installs new half
 }
 
+# bats file_tags=large
+
 @test "the command of a single file runs only for a whole content" {
     start
     agent /config/app/conf --exec 'cat "$QUORUMFS_FILE" >>loaded'

@@ -75,11 +75,13 @@ undoes_only_removals()
     undoes_only_removals --at "$BEFORE"
 }
 
+# bats test_tags=large
 @test "--missing brings back removed files from a snapshot, with their dates, and changes no other" {
     start
     undoes_only_removals "$T/snapshot"
 }
 
+# bats test_tags=large
 @test "--missing names a directory with its own history, which it does not search" {
     start_ensemble 1
     q history --create /d
@@ -92,6 +94,7 @@ undoes_only_removals()
     prints 1 q get /d/own/file
 }
 
+# bats test_tags=large
 @test "--missing fills the whole tree from a snapshot, across histories and quotas" {
     start_ensemble 1
     q history --create /past

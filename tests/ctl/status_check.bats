@@ -40,6 +40,7 @@ start_on_disk()
     matches "$output" 'QUORUMFS UNKNOWN - *'
 }
 
+# bats test_tags=large
 @test "a snapshot leaves its replica room, and --make-room removes only as many old ones as that takes" {
     start_on_disk 512
     backups=$T/disk1/backups

@@ -31,6 +31,7 @@ user()
     prints 1 grep -c 'does not count' "$T/reader.log"
 }
 
+# bats test_tags=large
 @test "the agent of a user who may write the path counts, also by a group" {
     needs_root
     mkdir -p "$T/config/app"
@@ -44,6 +45,7 @@ user()
     run -1 grep 'does not count' "$T/writer.log"
 }
 
+# bats test_tags=large
 @test "the agent of a host with a key counts, even if that key may only read and knows no root" {
     q key add web1 --path /config/app --read-only --no-root --output "$T/web1.key"
     in_background quorumctl --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/web1.key" watch -r -d 0 --name web1 /config/app \

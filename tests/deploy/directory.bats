@@ -55,6 +55,7 @@ have_modes()
     have_modes key:644 script:755 dir:755
 }
 
+# bats test_tags=large
 @test "a local ACL may close an existing name, but opens it only with --modes" {
     needs_root
     chmod 755 "$T"
@@ -100,6 +101,7 @@ have_modes()
     done
 }
 
+# bats test_tags=large
 @test "--at brings back no revoked ZooKeeper ACL and no default ACL without --modes, but an ACL that closes" {
     mount_tree a 1
     files revoked:600 bare:644 widened:600
@@ -125,6 +127,7 @@ have_modes()
     prints '' getfacl -cdp "$T/a/config/app"
 }
 
+# bats test_tags=large
 @test "a file that a deploy closes keeps its ZooKeeper ACL, and gains none from its directory" {
     files plain:644 named:644
     send
@@ -136,6 +139,7 @@ have_modes()
     prints sasl:other:r q acl /config/app/named
 }
 
+# bats test_tags=large
 @test "a name that a stopped deploy has closed stays closed in the next one" {
     two_hosts
     files old:644

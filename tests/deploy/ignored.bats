@@ -38,6 +38,8 @@ secret() { echo sesame | install -D -m 644 /dev/stdin "$1"; }
     send --no-git
 }
 
+# bats file_tags=large
+
 @test "git decides what is ignored, also below the top of a clone and in each clone inside the source" {
     clone "$T" '*.local' '/1/'
     secret new/sub/kept.local

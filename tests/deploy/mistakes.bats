@@ -29,6 +29,8 @@ is_refused()
     prints 'web1*allow all*' cat web1/sub/conf
 }
 
+# bats file_tags=large
+
 @test "a template fails a deploy that would store it under a plain name" {
     version conf.qtmpl '{{ host }}'
     fails 1 '*conf.qtmpl: hosts would install this template unrendered*' q deploy --no-hosts "$T/new/conf.qtmpl" /config/conf

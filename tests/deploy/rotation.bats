@@ -45,6 +45,7 @@ stop_rotation()
     hosts_have new new
 }
 
+# bats test_tags=large
 @test "a rotation stays unfinished although a failed deploy has taken it out of the tree, until an abort" {
     old_fleet
     stop_rotation
@@ -59,6 +60,7 @@ stop_rotation()
     send
 }
 
+# bats test_tags=large
 @test "a deploy that has waited for a rotation fails if that dies" {
     old_fleet
     echo 'password = new' >secrets
@@ -77,6 +79,7 @@ stop_rotation()
     stores new
 }
 
+# bats test_tags=large
 @test "a stopped deploy that has left the secrets alone needs none in the next one" {
     old_fleet
     version conf.qtmpl 'a {{ password }}'
@@ -108,6 +111,7 @@ stop_rotation()
     stores old
 }
 
+# bats test_tags=large
 @test "put --delete leaves existing secrets alone and says so, unless its source has that file" {
     version conf 1 .qsecrets 'password = old' sub/.qsecrets 'password = sub' sub/conf 1
     send --no-hosts
@@ -122,6 +126,7 @@ stop_rotation()
     stores new
 }
 
+# bats test_tags=large
 @test "the restore of a snapshot leaves existing secrets alone, unless it names the file" {
     version conf 1 .qsecrets 'password = old' sub/conf 1
     send --no-hosts
@@ -136,6 +141,7 @@ stop_rotation()
     stores old
 }
 
+# bats test_tags=large
 @test "the restore of a snapshot also keeps secrets in a plain node, as an import creates it" {
     q create --plain --mode 600 /config/app/.qsecrets 'password = old'
     q snapshot save "$T/saved"
@@ -144,6 +150,7 @@ stop_rotation()
     stores new
 }
 
+# bats test_tags=large
 @test "rollout wait --undo brings no old secrets back" {
     version conf.qtmpl '{{ password }}'
     rotate old --no-hosts

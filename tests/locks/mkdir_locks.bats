@@ -62,6 +62,7 @@ is_taken()
     done
 }
 
+# bats test_tags=large
 @test "a loop under timeout, xargs, and ln in a session of its own lock for the calling script" {
     local form
     for form in "timeout 60 sh -c 'until mkdir \$A/locks/l; do sleep 1; done'" 'echo $A/locks/l | timeout 60 xargs mkdir' \
@@ -74,6 +75,7 @@ is_taken()
     done
 }
 
+# bats test_tags=large
 @test "the lock of a shell that works under it, or that leads a session, ends with that shell" {
     timeout 60 sh -c 'until mkdir "$0"; do sleep 1; done; ls "$0"' "$A/locks/works"
     setsid -w sh -c 'mkdir "$0" && echo done' "$A/locks/cron"

@@ -137,6 +137,7 @@ refused()
     [ -e "$A/q/new" ]
 }
 
+# bats test_tags=large
 @test "the new names of links count towards the size of a transaction" {
     python <<'END'
 name = b'/' + b'n' * 249
@@ -211,6 +212,7 @@ PYTHON
     [ ! -e "$A/q/c" ]
 }
 
+# bats test_tags=large
 @test "the last line of a killed writer is dropped" {
     touch "$A/q/job34"
     run -137 sh -c 'exec >"$1"; printf "sync\ndelete /q/job34"; kill -9 $$' - "$A/.quorumfs/ctl"
@@ -220,6 +222,7 @@ PYTHON
     prints 2 grep -c 'the writer was killed' "$T/a.log"
 }
 
+# bats test_tags=large
 @test "a mount that cannot see its callers drops a last line, and says so at the close" {
     needs_root
     mkdir "$T/c"

@@ -50,6 +50,7 @@ name_of() { printf '%*s%s' $(($1 - 1)) '' "$2" | tr ' ' x; }
     [ ! -e "$B/d" ]
 }
 
+# bats test_tags=large
 @test "the events of a long name carry a short form, which leads to its present node" {
     mkdir "$A/d"
     python "$QUORUMFS_BIN/quorumctl" <<'PYTHON'
@@ -133,6 +134,7 @@ PYTHON
     grep -qF "/$(ls "$A")" "$T/events"
 }
 
+# bats test_tags=large
 @test "no path above 4,096 bytes is created, and a deeper tree can still be read and removed" {
     python <<'PYTHON'
 os.chdir(A)

@@ -11,6 +11,7 @@ export CASES=waits.py
     play signals
 }
 
+# bats test_tags=large
 @test "a handled SIGTERM also ends the wait of a first write" {
     play first_write
 }
@@ -23,14 +24,17 @@ export CASES=waits.py
     play exit_in_outage
 }
 
+# bats test_tags=large
 @test "a daemon whose log waits for the replicas can start a program" {
     play child_of_daemon
 }
 
+# bats test_tags=large
 @test "a mount with a mirror gives up the change of a name, but keeps a write" {
     play mirror
 }
 
+# bats test_tags=large
 @test "all calls give up while only another ensemble answers" {
     play other_ensemble
 }
@@ -43,22 +47,27 @@ export CASES=waits.py
     play exclusive_fence
 }
 
+# bats test_tags=large
 @test "a lost shared lock drops the unpublished changes of its holder, and allows later ones" {
     play shared_fence
 }
 
+# bats test_tags=large
 @test "the change of a holder that has exited in the cut is dropped" {
     play exited_holder
 }
 
+# bats test_tags=large
 @test "a log keeps the lines of a daemon, and loses those of a job between them" {
     play shared_log
 }
 
+# bats test_tags=large
 @test "processes that the mount cannot see are fenced as one" {
     play unseen_holder
 }
 
+# bats test_tags=large
 @test "below feature level 24, a lost session fails a change in flight" {
     play older_level
 }

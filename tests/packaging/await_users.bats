@@ -38,6 +38,8 @@ waits_only_for_the_application()
     [ "$(wc -l <"$T/listings")" -gt 10 ]
 }
 
+# bats file_tags=large
+
 @test "a shutdown with more units than one argument holds waits only for the users of the tree" {
     echo stopping >"$T/state"
     seq -f '9 var-lib-kubelet-pods-%0120.0f.mount stop waiting' 1100 >>"$T/jobs"
