@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Each try can block the loop for the time limit of a helper thread (offload.h). So a pause is as long as the wait before it.
+ * Each try can block the loop for the time limit of a helper thread (offload.h). So a task's pause is as long as its wait
+ * so far, and the tries of all tasks take at most half of the loop's time.
  */
 #include "fs/mount/tasks/proc_wait.h"
 
@@ -12,11 +13,16 @@
 
 static void ask_if_due(struct task *task)
 {
-    if (uv_now(task->mount->loop) < task->proc_wait.ask_ms) {
+    struct mount *mount = task->mount;
+    uint64_t begin_ms = uv_now(mount->loop);
+    if (begin_ms < MAX(task->proc_wait.ask_ms, mount->tasks->proc_ask_ms)) {
         task_pause(task, ask_if_due);
-    } else {
-        task->proc_wait.ask(task);
+        return;
     }
+    task->proc_wait.ask(task); /* The task may end here. */
+    uv_update_time(mount->loop);
+    uint64_t end_ms = uv_now(mount->loop);
+    mount->tasks->proc_ask_ms = end_ms + (end_ms - begin_ms);
 }
 
 bool proc_wait_begin(struct task *task, void (*ask)(struct task *task))
