@@ -11,6 +11,8 @@ own_replicas
 recorded() { od -An -j32 -N8 -tu8 --endian=big "$T/$1/data/log/end"; }
 has_recorded() { [ "$(recorded "$1")" -ge "$2" ]; }
 
+handles_sigterm() { (("0x$(awk '/^SigCgt/ { print $2 }' "/proc/$1/status")" & 1 << 14)); }
+
 @test "a mount starts on a replica that was killed and restarted alone, and catches up by itself" {
     start_ensemble 3
     ctl 1 create /conf one
@@ -118,8 +120,7 @@ has_recorded() { [ "$(recorded "$1")" -ge "$2" ]; }
     is_waiting()
     {
         local server
-        server=$(pgrep -x -P "$1" quorumfs) &&
-            (("0x$(awk '/^SigCgt/ { print $2 }' "/proc/$server/status")" & 1 << 14))
+        server=$(pgrep -x -P "$1" quorumfs) && handles_sigterm "$server"
     }
     mkdir "$A"
     in_background "$QUORUMFS_BIN/quorumfs" -f -o hard "unix:$T/sock" "$A"
@@ -137,4 +138,17 @@ has_recorded() { [ "$(recorded "$1")" -ge "$2" ]; }
     [ "$status" = 0 ]
     wait "$pid" || status=$?
     [ "$status" = 1 ]
+}
+
+@test "a start that waits for the ensemble ends with its command, and so never mounts later" {
+    local pid holder
+    mkdir "$A"
+    in_background "$QUORUMFS_BIN/quorumfs" -o hard "unix:$T/sock" "$A"
+    pid=$!
+    wait_for 20 pgrep -x -P "$pid" quorumfs-holder
+    holder=$(pgrep -P "$pid")
+    OTHERS+=("$holder")
+    wait_for 20 handles_sigterm "$pid"
+    kill "$pid"
+    wait_for 20 has_ended "$holder"
 }
