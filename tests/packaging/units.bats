@@ -185,6 +185,19 @@ systemctl start '/mnt/a b'
 SCRIPT
 }
 
+@test "a bare line of fstab waits for a late replica, and a service after remote-fs.target finds the tree" {
+    with_a_replica <<'SCRIPT'
+echo "$SOCKET /mnt/q quorumfs defaults 0 0" >/etc/fstab
+printf '%s\n' '[Unit]' After=remote-fs.target '[Service]' Type=oneshot 'ExecStart=cp /mnt/q/conf /run/seen' >/etc/systemd/system/plain.service
+systemctl daemon-reload
+systemctl stop quorumd remote-fs.target
+systemctl start --no-block remote-fs.target plain
+await sh -c 'journalctl -t quorumfs | grep event=start_waits'
+systemctl start quorumd
+await grep precious /run/seen
+SCRIPT
+}
+
 @test "a line of fstab without _netdev keeps an administrator's own unit, and that of a systemd before 244" {
     with_a_replica <<'SCRIPT'
 printf "$SOCKET %s quorumfs defaults 0 0\n" /mnt/q /mnt/own >/etc/fstab

@@ -241,7 +241,8 @@ static const struct mount_option table[] = {
              "                         after timeo\n"},
     {"retry", take_minutes, VALUE(retry_ms), GIVEN(retry_given),
      .help = "  retry=MINUTES          how long a start looks for the ensemble (default 10 s;\n"
-             "                         with bg, or hard written out: no limit)\n"},
+             "                         under mount(8): 2; with bg, or hard written out: no\n"
+             "                         limit)\n"},
     {"bg", take_flag, FIELD(background), .off = "fg",
      .help = "  bg, fg                 bg returns after 10 s and mounts later (default fg)\n"},
     {"protect", take_flag, FIELD(protect), GIVEN(protect_given), .off = "noprotect",

@@ -142,6 +142,16 @@ TEST_F(bg_and_hard_retry_without_end_unless_retry_says_otherwise)
     expect_refused(true, "quorumfs a /m -o retry=soon", "minutes");
 }
 
+TEST_F(a_mount_helper_retries_for_two_minutes_unless_an_option_says_otherwise)
+{
+    expect_accepted(true, "/sbin/mount.quorumfs a /m");
+    assert_int_equal(options.retry_ms, 120000);
+    expect_accepted(true, "/sbin/mount.quorumfs a /m -o retry=0");
+    assert_int_equal(options.retry_ms, 0);
+    expect_accepted(true, "/sbin/mount.quorumfs a /m -o bg");
+    assert_int_equal(options.retry_ms, UINT64_MAX);
+}
+
 TEST_F(options_of_fstab_are_accepted_and_kernel_ones_handed_on)
 {
     expect_accepted(true, "quorumfs a /m -o rw,_netdev,nofail,x-systemd.automount=1,nosuid,noexec,"
