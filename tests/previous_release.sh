@@ -29,6 +29,8 @@ sed -i "s|/quorumfs', '-f', |&'-o', '$options', |" tests/promises/world.py
 # An agent now has a lasting state by default, which must not reach the next test or stay on this machine.
 # shellcheck disable=SC2016 # for that file
 sed -i '/^    COUNT=0$/a export XDG_STATE_HOME=$T/default-state' tests/lib/ensemble.bash
+# Every mount now guards jobs, so kill_mount needs the same first step as ours.
+sed -i 's/^    kill -9 \(.*HOLDERS.*MOUNT_PIDS.*\)/    kill -STOP \1\n&/' tests/lib/ensemble.bash
 # Many tests read an old version from its start, and a busy machine would make that a rewind.
 export QUORUMFS_REWIND_MS=3600000
 sed -n 's/^skip: //p' "$accepted" >skipped
