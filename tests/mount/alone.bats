@@ -1,4 +1,4 @@
-# shellcheck shell=bats
+# shellcheck shell=bats disable=SC2030,SC2031 # each test has its own OTHERS
 # SPDX-License-Identifier: Apache-2.0
 #
 # Mounts that start, or start again, while the ensemble has no majority.
