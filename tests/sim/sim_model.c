@@ -187,7 +187,8 @@ static enum err session_close(struct sim *sim, uint64_t index, const Wire__Sessi
     }
     check_lease(sim, op->session);
     session->closed_us = sim->now_us;
-    session->keeps_answers = !op->by_client;
+    session->closed_ns = model->sessions.now_ns;
+    session->has_expired = !op->by_client;
     parts_drop(model, session->id, 0);
     sim_locks_drop(model->locks, index, session->id);
     nodes_drop(model, session->id);
@@ -533,7 +534,7 @@ static enum err apply_repeated(struct sim *sim, uint64_t index, const Wire__Comm
     struct sim_model *model = sim->model;
     const Wire__FirstTry *first = command->first_try;
     const struct model_session *session = sim_sessions_find(&model->sessions, first->session);
-    if (session == NULL || !session->keeps_answers ||
+    if (session == NULL || !sim_session_keeps_answers(session, model->sessions.now_ns) ||
         memcmp(session->password, first->password.data, PASSWORD_BYTES) != 0) {
         return ERR_ANSWER_LOST;
     }
@@ -582,6 +583,10 @@ static void apply(struct sim *sim, struct raft_entry *entry)
     ProtobufCMessage *message = NULL;
     struct outcome outcome = {
         .entry = raft_entry_ref(entry), .hash = sim_entry_hash(entry), .first = entry->index};
+    model->sessions.now_ns = entry->time_ns;
+    if (entry->time_ns > model->sessions.latest_ns) {
+        model->sessions.latest_ns = entry->time_ns;
+    }
     if (entry->type == RAFT_ENTRY_COMMAND) {
         CHECK(wire_unpack(&wire__command__descriptor, entry->data, entry->len, &message) == ERR_OK);
         const Wire__Command *command = (const Wire__Command *)message;
@@ -764,7 +769,8 @@ void sim_model_check_tree(struct sim_node *node)
     for (const struct omap_entry *answer = omap_seek(model->answers, NULL, 0); answer != NULL;
          answer = omap_next(model->answers, answer)) {
         uint64_t id = get_be64(answer->key);
-        if (sim_sessions_find(&model->sessions, id)->keeps_answers &&
+        if (sim_session_keeps_answers(sim_sessions_find(&model->sessions, id),
+                                      model->sessions.latest_ns) &&
             !tree_session_has_applied(tree, id, get_be64(answer->value))) {
             sim_failed(sim, "an answer of an expired session is not kept", node->id, id);
         }

@@ -68,7 +68,8 @@ struct model_session {
     uint64_t id;
     uint64_t epoch;
     bool is_imported;
-    bool keeps_answers; /* it has expired */
+    bool has_expired;
+    int64_t closed_ns; /* the date of the entry that has ended it */
     uint8_t opened_by[16];
     uint8_t nonce[16];
     uint8_t password[PASSWORD_BYTES];
@@ -80,11 +81,14 @@ struct sim_sessions {
     size_t count;
     bool is_closed;    /* by an import */
     bool are_admitted; /* the imported ones */
+    int64_t now_ns;    /* the date of the last entry */
+    int64_t latest_ns; /* of any entry; a majority with a wrong clock makes dates jump */
 };
 
 const struct sim_sessions *sim_model_sessions(const struct sim *sim);
 struct model_session *sim_sessions_find(const struct sim_sessions *sessions, uint64_t id);
 struct model_session *sim_sessions_living(const struct sim_sessions *sessions, uint64_t id);
+bool sim_session_keeps_answers(const struct model_session *session, int64_t date_ns);
 enum err sim_sessions_open(struct sim_sessions *sessions, uint64_t index,
                            const Wire__SessionOpenOp *op);
 enum err sim_sessions_attach(struct sim_sessions *sessions, const Wire__SessionAttachOp *op);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/limits.h"
 #include "tests/sim/sim.h"
 
 /* Returns the position of the first session whose id is at least `id`. */
@@ -47,6 +48,12 @@ struct model_session *sim_sessions_living(const struct sim_sessions *sessions, u
 {
     struct model_session *session = sim_sessions_find(sessions, id);
     return session != NULL && session->closed_us == UINT64_MAX ? session : NULL;
+}
+
+bool sim_session_keeps_answers(const struct model_session *session, int64_t date_ns)
+{
+    return session->has_expired &&
+           date_ns - session->closed_ns <= KEPT_ANSWERS_S * INT64_C(1000000000);
 }
 
 enum err sim_sessions_open(struct sim_sessions *sessions, uint64_t index,
