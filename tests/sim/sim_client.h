@@ -146,6 +146,7 @@ struct sim_client {
     uint64_t seen_hash;   /* sim_model_hash of entry zxid_seen */
     uint64_t marked_zxid; /* The newest entry whose mark the client knows, or 0. */
     uint64_t mark;
+    uint64_t marked_hash; /* sim_model_hash of entry marked_zxid */
     uint64_t hello_us;
     uint64_t away_until_us; /* the client stays away until then, unless the faults end */
     uint64_t nap_until_us;  /* likewise, but the client keeps its connection */
