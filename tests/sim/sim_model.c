@@ -188,7 +188,8 @@ static enum err session_close(struct sim *sim, uint64_t index, const Wire__Sessi
     check_lease(sim, op->session);
     session->closed_us = sim->now_us;
     session->closed_ns = model->sessions.now_ns;
-    session->has_expired = !op->by_client;
+    session->has_answers = !op->by_client;
+    sim_sessions_drop_outdated(&model->sessions);
     parts_drop(model, session->id, 0);
     sim_locks_drop(model->locks, index, session->id);
     nodes_drop(model, session->id);

@@ -68,7 +68,7 @@ struct model_session {
     uint64_t id;
     uint64_t epoch;
     bool is_imported;
-    bool has_expired;
+    bool has_answers;  /* it has expired, and they were not dropped since */
     int64_t closed_ns; /* the date of the entry that has ended it */
     uint8_t opened_by[16];
     uint8_t nonce[16];
@@ -89,6 +89,8 @@ const struct sim_sessions *sim_model_sessions(const struct sim *sim);
 struct model_session *sim_sessions_find(const struct sim_sessions *sessions, uint64_t id);
 struct model_session *sim_sessions_living(const struct sim_sessions *sessions, uint64_t id);
 bool sim_session_keeps_answers(const struct model_session *session, int64_t date_ns);
+/* Forgets the answers that are older than a week. They stay lost if the date then goes back. */
+void sim_sessions_drop_outdated(struct sim_sessions *sessions);
 enum err sim_sessions_open(struct sim_sessions *sessions, uint64_t index,
                            const Wire__SessionOpenOp *op);
 enum err sim_sessions_attach(struct sim_sessions *sessions, const Wire__SessionAttachOp *op);

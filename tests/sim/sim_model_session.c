@@ -52,8 +52,16 @@ struct model_session *sim_sessions_living(const struct sim_sessions *sessions, u
 
 bool sim_session_keeps_answers(const struct model_session *session, int64_t date_ns)
 {
-    return session->has_expired &&
+    return session->has_answers &&
            date_ns - session->closed_ns <= KEPT_ANSWERS_S * INT64_C(1000000000);
+}
+
+void sim_sessions_drop_outdated(struct sim_sessions *sessions)
+{
+    for (size_t i = 0; i < sessions->count; i++) {
+        struct model_session *session = &sessions->items[i];
+        session->has_answers = sim_session_keeps_answers(session, sessions->now_ns);
+    }
 }
 
 enum err sim_sessions_open(struct sim_sessions *sessions, uint64_t index,
