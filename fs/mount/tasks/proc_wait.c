@@ -14,6 +14,10 @@
 static void ask_if_due(struct task *task)
 {
     struct mount *mount = task->mount;
+    if (task->proc_wait.ends_at_signal && task->signalled_ms != 0) {
+        task_fail(task, ERR_CANCELED);
+        return;
+    }
     uint64_t begin_ms = uv_now(mount->loop);
     if (begin_ms < MAX(task->proc_wait.ask_ms, mount->tasks->proc_ask_ms)) {
         task_pause(task, ask_if_due);

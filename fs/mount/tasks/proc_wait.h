@@ -15,6 +15,7 @@ struct proc_wait {
     uint64_t since_ms; /* loop time of the first missing answer, or 0 */
     uint64_t ask_ms;   /* loop time of the next try */
     void (*ask)(struct task *task);
+    bool ends_at_signal; /* set by the caller: any signal ends the wait */
 };
 
 /* Calls `ask` after a pause, which grows with each call. Returns false, and does nothing, once the task has waited for `timeo`. */
