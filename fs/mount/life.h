@@ -13,7 +13,7 @@ struct life_start {
     /* Reports the result of the start, once. An empty text means that the mount is being served; otherwise the text is
      * one sentence that says why there is no mount. */
     void (*started)(const char *text);
-    /* Called before `started` if the option `bg` lets the caller go on without a mount. The text says why. */
+    /* Called before `started` if the start takes long. The text says why. */
     void (*delayed)(const char *text);
 };
 

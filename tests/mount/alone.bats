@@ -141,14 +141,30 @@ handles_sigterm() { (("0x$(awk '/^SigCgt/ { print $2 }' "/proc/$1/status")" & 1 
 }
 
 @test "a start that waits for the ensemble ends with its command, and so never mounts later" {
-    local pid holder
+    local pid holder signal
     mkdir "$A"
-    in_background "$QUORUMFS_BIN/quorumfs" -o hard "unix:$T/sock" "$A"
+    for signal in HUP INT TERM; do
+        in_background env --default-signal "$QUORUMFS_BIN/quorumfs" -o hard "unix:$T/sock" "$A"
+        pid=$!
+        wait_for 20 pgrep -x -P "$pid" quorumfs-holder
+        holder=$(pgrep -P "$pid")
+        OTHERS+=("$holder")
+        wait_for 20 handles_sigterm "$pid"
+        kill -"$signal" "$pid"
+        wait_for 20 has_ended "$holder"
+    done
+}
+
+# bats test_tags=large
+@test "a start that waits for the ensemble says why after 10 s, and succeeds when a replica appears" {
+    local pid
+    write_configs 1
+    mkdir "$A"
+    in_background "$QUORUMFS_BIN/quorumfs" -o "retry=2,log=$T/a.log" "$(servers)" "$A" 2>"$T/said"
     pid=$!
-    wait_for 20 pgrep -x -P "$pid" quorumfs-holder
-    holder=$(pgrep -P "$pid")
-    OTHERS+=("$holder")
-    wait_for 20 handles_sigterm "$pid"
-    kill "$pid"
-    wait_for 20 has_ended "$holder"
+    MOUNTS+=(a)
+    wait_for 30 contains "$T/said" "trying again: the ensemble cannot be reached within 10 s"
+    start_replicas
+    wait "$pid"
+    mountpoint "$A"
 }

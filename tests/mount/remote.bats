@@ -40,7 +40,7 @@ ctl_at() { at_host "$1" "$QUORUMFS_BIN/quorumctl" "${@:2}"; }
 is_refused()
 {
     mkdir "$T/refused$1"
-    run -1 at_host "$1" timeout 30 "$QUORUMFS_BIN/quorumfs" -o "$2" 10.77.0.1 "$T/refused$1"
+    run -1 at_host "$1" timeout 30 "${4:-$QUORUMFS_BIN/quorumfs}" -o "$2" 10.77.0.1 "$T/refused$1"
     echo "$output"
     [[ ${#lines[@]} -eq 1 && $output == *"$3"* ]]
     grep "event=client_refused client=10.77.0.$1:" "$T/1/log"
@@ -155,7 +155,9 @@ is_refused()
     sed 's/^name = .*/name = other/' "$T/web.key" >"$T/unknown"
     chmod 600 "$T/wrong" "$T/unknown"
     in_background is_refused 4 "key=$T/wrong" "10.77.0.1:"
-    in_background is_refused 5 "key=$T/unknown" "'other'"
+    # mount(8) waits two minutes for a replica, but not for another key.
+    ln -s "$QUORUMFS_BIN/quorumfs" "$T/mount.quorumfs"
+    in_background is_refused 5 "key=$T/unknown" "'other'" "$T/mount.quorumfs"
     in_background is_refused 6 ro "not encrypted: other hosts need a key from 'quorumctl key add', in -o key=FILE"
     wait_all "${OTHERS[@]}"
     chmod 644 "$T/wrong"
