@@ -7,7 +7,7 @@ load ../lib/mounts
 
 own_replicas
 
-# reads_in_outage COUNT|pairs [OPTION]
+# reads_in_outage COUNT|pairs|moves [OPTION]
 reads_in_outage()
 {
     needs_root
@@ -45,4 +45,8 @@ reads_in_outage()
 
 @test "and if a second change comes before the mount has fetched the first" {
     reads_in_outage pairs
+}
+
+@test "and if this host renames a directory just after another has changed it" {
+    reads_in_outage moves no_name_cache
 }

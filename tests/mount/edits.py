@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a host has read stays readable in an outage, however it was changed since (docs/reference/filesystem.md, "Caching").
 
-    edits.py REPLICA_PID COUNT|pairs
+    edits.py REPLICA_PID COUNT|pairs|moves
 
 Each case has a directory of its own. It crosses a change, the host that makes it, the reader, and the kind of attributes.
 $A reads all cases, the changes are made, $A settles, the replica is killed, and $A reads again. COUNT cases are chosen,
 or all for 0. SEED chooses them, their sizes and their order, and an earlier change for some; with SOAK it is random.
 `pairs` crosses each change with an earlier one by $B instead, on a file whose data is too large for an event.
+In `moves`, $A renames each directory while it repeats a change of $B for inotify.
 """
 import errno
 import itertools
@@ -284,6 +285,13 @@ def all_pairs():
     return pairs
 
 
+def moves():
+    cases = [Case(number, rename_dir, A, OTHER, 'nothing') for number in range(800)]
+    for case in cases:
+        case.earlier, case.earlier_host = chance.choice([remove_and_create, chmod_dir]), B
+    return cases
+
+
 def check(cases, is_right):
     """Calls is_right(case) as the reader of each case."""
     def as_reader(uid):
@@ -330,6 +338,8 @@ kinds = [*itertools.product(CHANGES, (A, B), (OWNER, OTHER), ATTRIBUTES),
 kinds = [kind for kind in kinds if kind[0] is not remove_acl or kind[3] in ('acl', 'default')]
 if ARGS[1] == 'pairs':
     cases = all_pairs()
+elif ARGS[1] == 'moves':
+    cases = moves()
 else:
     cases = [Case(number, *kind) for number, kind in enumerate(chance.sample(kinds, int(ARGS[1]) or len(kinds)))]
 # The mount gets no time to fetch anything after these.

@@ -330,7 +330,8 @@ static bool is_superseded(const struct inject_op *op)
 
 void inject_answered(struct injection *injection, struct inject_op *op, struct inject_result result)
 {
-    int error = result.error;
+    /* A worker gets ENOMEM for a missing name (ops_lookup.c). */
+    int error = result.error == ENOMEM ? ENOENT : result.error;
     inject_order_ended(injection, op->order);
     /* Keep op->order set during the calls that queue operations, so that no other worker takes `op` meanwhile. */
     bool is_done =
