@@ -299,6 +299,24 @@ PYTHON
     [ "$(grep -c event=event_lost "$T/b.log")" -lt 100 ]
 }
 
+@test "a creation in a directory that the kernel has forgotten meanwhile counts as no lost event" {
+    needs_root
+    mkdir "$A/old" "$A/d"
+    events_come one
+    stat "$B/old" "$B/d"
+    zygote=$(pgrep -P "${MOUNT_PIDS[b]}")
+    kill -STOP $(pgrep -P "$zygote")
+    mv "$A/old" "$A/new" # All later replays wait for this one.
+    mkdir "$A/d/dir"
+    echo x >"$A/d/file"
+    sync "$B"
+    mount -i -o remount "$B" # This drops all names that are not in use.
+    sync "$B"
+    kill -CONT $(pgrep -P "$zygote")
+    wait_for 20 is_figure "$B" replay_waiting 0
+    is_figure "$B" replay_dropped 0
+}
+
 @test "a program that another host has just written can be run, and its watchers get CLOSE_WRITE" {
     cp /bin/true "$A/program"
     watch_b -e close_write .

@@ -328,14 +328,20 @@ static bool is_superseded(const struct inject_op *op)
            inject_is_outdated_rescan(op);
 }
 
+/* True if the kernel has forgotten the directory since the creation was queued, so that nobody can be watching it. */
+static bool is_unwatched_creation(const struct inject_op *op)
+{
+    return inject_makes_node(op->what.kind) && op->order->at.nodeid == OWN_NODEID;
+}
+
 void inject_answered(struct injection *injection, struct inject_op *op, struct inject_result result)
 {
     /* A worker gets ENOMEM for a missing name (ops_lookup.c). */
     int error = result.error == ENOMEM ? ENOENT : result.error;
     inject_order_ended(injection, op->order);
     /* Keep op->order set during the calls that queue operations, so that no other worker takes `op` meanwhile. */
-    bool is_done =
-        error == 0 || is_superseded(op) || (error == ENOENT && follow_node(injection, op));
+    bool is_done = error == 0 || is_superseded(op) || is_unwatched_creation(op) ||
+                   (error == ENOENT && follow_node(injection, op));
     bool has_collided = error == ESTALE || (error == EEXIST && op->what.kind == INJECT_DIR);
     /* The last try goes by nodeid. It would move the dentry of a covered directory, and so detach the mount on top. */
     if (!is_done && error != EXDEV &&
