@@ -16,6 +16,7 @@
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/modules.h"
+#include "fs/mount/ops/ops.h"
 
 #define SHOWN_BYTES_MAX 32u /* An event shows only the length of longer data. */
 #define PAGE_ENTRIES    5u
@@ -601,5 +602,11 @@ bool device_is_resent(const struct device *device)
 bool device_kills_privilege(const struct device *device)
 {
     (void)device;
+    return false;
+}
+
+bool ops_inject_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    (void)req, (void)parent, (void)name;
     return false;
 }

@@ -317,6 +317,34 @@ PYTHON
     is_figure "$B" replay_dropped 0
 }
 
+@test "a write gives its events, although the file is removed while its replay asks the replica" {
+    umount "$B"
+    ln -s "$T/1/sock" "$T/valve.to"
+    in_background python3 -S "$BATS_TEST_DIRNAME/valve.py"
+    wait_for 10 test -S "$T/valve.sock"
+    mount_with b "unix:$T/valve.sock"
+    mkdir "$A/d"
+    echo one >"$A/d/f"
+    watch_b -e close_write,delete d
+    mkdir "$A/d/first"
+    rmdir "$A/d/first"
+    wait_for 10 has_events 1 'DELETE,ISDIR d/first'
+    PYTHONPATH=$PYTHONPATH:$BATS_TEST_DIRNAME python $(pgrep -P "$(pgrep -P "${MOUNT_PIDS[b]}")") <<'PYTHON'
+import signal, valve
+count = valve.counters()
+for pid in ARGS: os.kill(int(pid), signal.SIGSTOP)
+write(f'{A}/d/f', 'two')
+sync(B)
+count[1] = count[0]
+os.unlink(f'{A}/d/f')
+for pid in ARGS: os.kill(int(pid), signal.SIGCONT)
+time.sleep(0.5)  # duration: a worker sends its lookup
+count[1] = 0
+PYTHON
+    wait_for 10 has_events 1 'DELETE d/f'
+    has_events 1 'CLOSE_WRITE,CLOSE d/f'
+}
+
 @test "a program that another host has just written can be run, and its watchers get CLOSE_WRITE" {
     cp /bin/true "$A/program"
     watch_b -e close_write .
