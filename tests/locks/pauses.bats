@@ -47,6 +47,11 @@ load ../lib/cases
 }
 
 # bats test_tags=large
+@test "flock -w keeps its limit behind a crowd that waits for /proc" {
+    play crowd_before_slow_proc
+}
+
+# bats test_tags=large
 @test "what a script writes under a lock without a job does not outlive that lock" {
     play fenced_without_job
 }

@@ -325,10 +325,13 @@ PYTHON
     mount_with b "unix:$T/valve.sock"
     mkdir "$A/d"
     echo one >"$A/d/f"
+    sync "$B"
+    wait_for 10 is_idle
     watch_b -e close_write,delete d
     mkdir "$A/d/first"
     rmdir "$A/d/first"
     wait_for 10 has_events 1 'DELETE,ISDIR d/first'
+    wait_for 10 is_idle
     PYTHONPATH=$PYTHONPATH:$BATS_TEST_DIRNAME python $(pgrep -P "$(pgrep -P "${MOUNT_PIDS[b]}")") <<'PYTHON'
 import signal, valve
 count = valve.counters()
@@ -337,8 +340,7 @@ write(f'{A}/d/f', 'two')
 sync(B)
 count[1] = count[0]
 os.unlink(f'{A}/d/f')
-for pid in ARGS: os.kill(int(pid), signal.SIGCONT)
-time.sleep(0.5)  # duration: a worker sends its lookup
+wait_for_call(B, lambda: [os.kill(int(pid), signal.SIGCONT) for pid in ARGS])
 count[1] = 0
 PYTHON
     wait_for 10 has_events 1 'DELETE d/f'

@@ -70,6 +70,12 @@ def wait_until(condition, what):
         time.sleep(0.02)
 
 
+def is_blocked(pid):
+    """True if the process waits in a system call for the answer of a mount."""
+    place = read(f'/proc/{pid}/wchan')
+    return b'fuse' in place or b'wait_answer' in place
+
+
 def die_with_parent():
     PR_SET_PDEATHSIG = 1
     LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
