@@ -12,6 +12,16 @@ load ../lib/cases
     play goes_on
 }
 
+# bats test_tags=large
+@test "a paused job goes on although a frozen supervisor has let the kernel kill another" {
+    play frozen_after_pause
+}
+
+# bats test_tags=large
+@test "the log tells of a job that the kernel has killed at the last step of its pause" {
+    play frozen_in_pause
+}
+
 @test "a stop of the mount ends the opener of a lock file and its descendants, and no other process" {
     play families
 }

@@ -7,6 +7,7 @@ The mounts send signals, so this runs only in a pid namespace of its own.
 import contextlib
 import itertools
 import os
+import re
 import signal
 import subprocess
 import time
@@ -123,16 +124,20 @@ def cut(_, host, __):
 
 
 def outage(world, host, random):
-    """The jobs are paused, and go on in the same session. A cut then pauses them again."""
-    def count(event):
-        return read(f'{host.root}.log').count(b'event=' + event)
-    pauses, resumes = count(b'job_paused'), count(b'job_resumed')
+    """The jobs are paused, and go on in the same session. A cut then pauses them again.
+
+    The short session leaves one second for the pause. A mount that gets too little CPU in it must kill its jobs, and say so.
+    """
+    start = len(read(f'{host.root}.log'))
+
+    def has_logged(event):
+        return re.search(rb'event=(%s|job_killed .*reason=(frozen|no_leader)) ' % event, read(f'{host.root}.log')[start:])
     for replica in random.sample(world.replicas, 2):
         replica.end()
-    wait_until(lambda: count(b'job_paused') > pauses, 'the lease ends')
+    wait_until(lambda: has_logged(b'job_paused'), 'the lease ends')
     time.sleep(random.choice([0, 0, 1]))  # duration: the rest of the outage
     world.heal()
-    wait_until(lambda: count(b'job_resumed') > resumes, 'the jobs go on')
+    wait_until(lambda: has_logged(b'job_resumed'), 'the jobs go on')
     return cut(world, host, random)
 
 

@@ -130,7 +130,9 @@ static enum stop_action step_lenient(struct stop_plan *plan, const struct stop_f
 
 enum stop_action stop_plan_step(struct stop_plan *plan, const struct stop_facts *facts)
 {
-    if (plan->phase != STOP_RUNS && facts->has_ended) {
+    /* The watchdog kills without a word, so its victim still needs a reason. */
+    bool lacks_reason = facts->has_missed_watchdog && !stop_plan_is_stopping(plan);
+    if (plan->phase != STOP_RUNS && facts->has_ended && !lacks_reason) {
         return STOP_FINISH;
     }
     return is_strict(plan, facts) ? step_strict(plan, facts) : step_lenient(plan, facts);

@@ -115,6 +115,17 @@ TEST(a_job_that_the_watchdog_has_hit_is_killed_although_its_lease_lasts)
     assert_int_equal(plan.reason, STOP_FOR_WATCHDOG);
 }
 
+TEST(a_job_that_the_watchdog_has_ended_while_it_was_being_paused_gets_its_reason)
+{
+    begin(true);
+    facts.pause = PAUSE_PENDING;
+    assert_int_equal(step_at(LEASE_MS), STOP_PAUSE);
+    facts.has_missed_watchdog = facts.has_ended = true;
+    assert_int_equal(step_at(LEASE_MS + 1), STOP_SEND_KILL);
+    assert_int_equal(plan.reason, STOP_FOR_WATCHDOG);
+    assert_int_equal(step_at(LEASE_MS + 2), STOP_FINISH);
+}
+
 TEST(neither_a_lease_that_returns_nor_a_lost_lock_saves_a_job)
 {
     begin(true);
