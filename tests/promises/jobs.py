@@ -127,6 +127,7 @@ def outage(world, host, random):
     """The jobs are paused, and go on in the same session. A cut then pauses them again.
 
     The short session leaves one second for the pause. A mount that gets too little CPU in it must kill its jobs, and say so.
+    tests/locks/pauses.bats insists on the pause.
     """
     start = len(read(f'{host.root}.log'))
 
