@@ -311,7 +311,7 @@ start_foreign_work()
 }
 
 @test "a run that loses its session is stopped, and the next one marks it" {
-    start_job --json "$A/job"
+    LSAN_OPTIONS=detect_leaks=0 start_job --json "$A/job" # The mount would kill the child of the leak check as a part of the job.
     ctl_any sync
     ctl_any session kill "$(ctl_any session ls | awk '$4 == 1 { print $1 }')"
     ends_with 123 $!
