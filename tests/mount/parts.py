@@ -14,7 +14,6 @@ import sys
 import threading
 import time
 
-from jobs import NO_LEAK_CHECK
 from scripts import close_gate
 from stale_writes import PATIENT, cut_host, lose_session, main, newest, sends, start
 from watchers import events_of
@@ -469,7 +468,7 @@ class Script:
         if way != 'copy' or 'mv' in form:  # The replicas copy only into an empty file.
             write(f'{host.root}/{path}/f', GOOD)
         variables = {'EARLY': EARLY_WAYS[way], 'PHASE': phase, 'WAITS': self.waits, 'ROOT': host.root,
-                     'PATH': f'{T}/commands:{BIN}:{os.environ["PATH"]}', **NO_LEAK_CHECK}
+                     'PATH': f'{T}/commands:{BIN}:{os.environ["PATH"]}'}
         self.process = subprocess.Popen([shell, '-c', form], cwd=f'{host.root}/{path}', env=os.environ | variables,
                                         stderr=subprocess.DEVNULL, start_new_session=True)
 

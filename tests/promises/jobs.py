@@ -40,8 +40,6 @@ FAMILIES = {
 }
 PROCESSES = 4  # `command` has two
 NUMBERS = itertools.count()
-# At the exit of quorumctl's keeper, LeakSanitizer waits for a child. It hangs if the mount kills that child as a part of the job.
-NO_LEAK_CHECK = {'LSAN_OPTIONS': 'detect_leaks=0'}
 
 
 class Job:
@@ -56,7 +54,7 @@ class Job:
                 'read -t 0.05 -u 7; done; true')
         self.process = subprocess.Popen(['bash', '-c', script], stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
                                         env={**os.environ, 'LOCK': f'{host.root}/{lock}', 'WORK': work, 'BEATS': self.log,
-                                             'NAME': self.name, **NO_LEAK_CHECK}, cwd='/',
+                                             'NAME': self.name}, cwd='/',
                                         start_new_session=True, user=host.uid, group=host.uid)
 
     def beats(self):

@@ -13,7 +13,7 @@ import subprocess
 import time
 
 import journal
-from jobs import NO_LEAK_CHECK, send
+from jobs import send
 from program import Program
 from ticks import in_tick
 from world import BIN, NOBODY, ON_KERNEL, PATIENCE, T, append, error_of, read, wait_until, write
@@ -46,7 +46,7 @@ class Job:
             hide = ''.join(f'mount --bind /dev/null {server.removeprefix("unix:")}; ' for server in host.servers.split(','))
             line = ['unshare', '--mount', '--propagation', 'slave', 'sh', '-ec', hide + 'exec "$@"', 'sh',
                     'setpriv', f'--reuid={NOBODY}', f'--regid={NOBODY}', '--clear-groups', *line]
-        return subprocess.Popen(line, env=in_tick(int(self.began) - tick) | NO_LEAK_CHECK, cwd='/', stdin=subprocess.DEVNULL,
+        return subprocess.Popen(line, env=in_tick(int(self.began) - tick), cwd='/', stdin=subprocess.DEVNULL,
                                 stderr=subprocess.PIPE, start_new_session=True)
 
     def collect(self, tick, caller) -> int:

@@ -24,6 +24,11 @@ LIBC = ctypes.CDLL(None, use_errno=True)
 # The default options. No trouble lasts for their `timeo`, so programs on such a host may get only the errors of a local disk.
 PATIENT = 'rw' if SLOWNESS == 1 else f'timeo={10 * SLOWNESS}'
 
+# At the exit of quorumctl's keeper, LeakSanitizer waits for a child. It hangs if the mount kills that child as a part of the job.
+# So only the daemons are checked for leaks.
+DAEMON_VARIABLES = {'LSAN_OPTIONS': os.environ.get('LSAN_OPTIONS', '')}
+os.environ['LSAN_OPTIONS'] = 'detect_leaks=0'
+
 
 def read(path):
     with open(path, 'rb') as file:
@@ -83,7 +88,8 @@ def die_with_parent():
 
 def start_daemon(log, *command):
     with open(log, 'a') as file:
-        return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, preexec_fn=die_with_parent)
+        return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, env=os.environ | DAEMON_VARIABLES,
+                                preexec_fn=die_with_parent)
 
 
 class Replica:
