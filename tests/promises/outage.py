@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Without a majority, reads continue. With `soft`, writes fail with EROFS until the majority is back."""
 import errno
+import faulthandler
 import mmap
 import os
 
 from program import Program
-from world import error_of, read, sync, wait_until, write
+from world import PATIENCE, error_of, read, sync, wait_until, write
 
 FILES = {f'conf{number}': f'value {number}\n'.encode() for number in range(4)}
 LARGE = bytes(range(256)) * 12_000
@@ -60,8 +61,10 @@ def majority_is_lost(world, path, random):
 def all_replicas_are_lost(world, path, _):
     for host in world.near, world.far:
         wait_until(host.has_reloaded, f'{host.name} has no reload pending, which would empty its cache')
+        wait_until(lambda host=host: host.status('replay_waiting') == '0', f'{host.name} has no replay pending, which would drop the listing')
         expect_files(f'{host.root}/{path}')
     world.far.link.delay(0.02)
+    faulthandler.dump_traceback_later(PATIENCE, exit=True)  # A read that the cache cannot answer would wait for ever.
     with open(f'{world.far.root}/{path}/large', 'rb') as large:
         for replica in world.replicas:
             replica.end()
@@ -70,6 +73,7 @@ def all_replicas_are_lost(world, path, _):
         assert large.read() == LARGE, 'a file that was open before the outage'
         with mmap.mmap(large.fileno(), 0, prot=mmap.PROT_READ) as mapping:
             assert mapping[:] == LARGE
+    faulthandler.cancel_dump_traceback_later()
 
 
 SCENES = [majority_is_lost, all_replicas_are_lost]
