@@ -20,17 +20,6 @@ trap 'rm -rf --one-file-system "$old"' EXIT
 chmod 755 "$old"
 git archive "$release" | tar -C "$old" -x
 cd "$old"
-# The upgrade step for ZooKeeper clients.
-sed -i "/^            printf 'http = /i [[ \${SETTINGS:-} == *'plain = '* ]] || echo 'plain = loopback'" tests/lib/ensemble.bash
-# The changelog's options for an error in an outage, and for a short session. Without them, many tests wait for their time limit.
-options=soft,session_timeout=10
-sed -i "s/quorumfs}\?\" -f /&-o $options /" tests/lib/{ensemble,mounts,netns}.bash
-sed -i "s|/quorumfs', '-f', |&'-o', '$options', |" tests/promises/world.py
-# An agent now has a lasting state by default, which must not reach the next test or stay on this machine.
-# shellcheck disable=SC2016 # for that file
-sed -i '/^    COUNT=0$/a export XDG_STATE_HOME=$T/default-state' tests/lib/ensemble.bash
-# Every mount now guards jobs, so kill_mount needs the same first step as ours.
-sed -i 's/^    kill -9 \(.*HOLDERS.*MOUNT_PIDS.*\)/    kill -STOP \1\n&/' tests/lib/ensemble.bash
 # Many tests read an old version from its start, and a busy machine would make that a rewind.
 export QUORUMFS_REWIND_MS=3600000
 sed -n 's/^skip: //p' "$accepted" >skipped
