@@ -85,9 +85,3 @@ static inline Wire__Lifetime wire_lifetime(const Wire__Attr *attr)
 {
     return attr->has_lifetime_lock ? WIRE__LIFETIME__LIFETIME_LOCK : attr->lifetime;
 }
-
-/* Returns Answer.effective_acl, or else the stored ACL. Only for 0.11.0, whose replicas send no other. */
-static inline ProtobufCBinaryData wire_effective_acl(const Wire__Answer *answer)
-{
-    return answer->effective_acl.len != 0 ? answer->effective_acl : answer->acl;
-}

@@ -4,7 +4,7 @@
  * not do: it has no semaphores, tells no fence, and the mount would stop the process that must report the job's end.
  *
  * The requests are ioctls on an open file of the node. The lock ends with that open file at the latest. The job is all descendants
- * of the caller's parent, which must have the caller's user. A mount of 0.11.0 answers ENOTTY.
+ * of the caller's parent, which must have the caller's user.
  */
 #pragma once
 

@@ -35,9 +35,9 @@ static void on_connected(void *arg)
     }
     Wire__ClientHello *hello = WIRE(
         ClientHello, client_hello, .version = PROTOCOL_VERSION,
-        .program = wire_text(options->program), .release = wire_text(version_text), .faces = true,
-        .health = true, .takes_pieces = !stream_is_unix(link->stream),
-        .small_data = options->promises, .host = wire_text(host),
+        .program = wire_text(options->program), .release = wire_text(version_text),
+        .takes_pieces = !stream_is_unix(link->stream), .small_data = options->promises,
+        .host = wire_text(host),
         .mount_options = wire_text(options->mount_options != NULL ? options->mount_options : ""),
         .is_command = options->is_command, .takes_stale = options->promises || options->is_backup,
         .is_backup = options->is_backup, .zxid_seen = link->client->zxid_seen,

@@ -39,10 +39,7 @@
 #define VARIABLE       "QUORUMFS_HOLDER"
 #define TRIAL_VARIABLE "QUORUMFS_TRIAL"
 #define ROOT_VARIABLE  "QUORUMFS_TRIAL_ROOT"
-/* Only for 0.11.0: on a kernel that lacks resending, its supervisor gives the variable this value, and expects this code. */
-#define TRIAL_WITHOUT_RESEND      "no-resend"
-#define TRIAL_WITHOUT_RESEND_CODE 34
-/* Only for 0.11.0: its supervisor appends this argument for a trial, and its trial drops the last argument. */
+/* Only for 0.12.0: its supervisor appends this argument for a trial. */
 #define TRIAL_ARGUMENT "--version"
 #define TRIAL_S_MAX    30u /* a trial that hangs is killed */
 #define FAILURES_MAX   10u /* consecutive kills after which the supervisor gives up */
@@ -119,13 +116,6 @@ int supervisor_prepare(int argc, char **argv)
 bool supervisor_is_trial(void)
 {
     return supervisor.is_trial;
-}
-
-int supervisor_trial_code(void)
-{
-    const char *trial = getenv(TRIAL_VARIABLE);
-    return trial != NULL && strcmp(trial, TRIAL_WITHOUT_RESEND) == 0 ? TRIAL_WITHOUT_RESEND_CODE
-                                                                     : 0;
 }
 
 const char *supervisor_trial_root(void)
@@ -274,18 +264,15 @@ struct watch {
 
 static _Noreturn void exec_trial(void)
 {
-    char **argv = calloc((size_t)supervisor.argc + 2, sizeof *argv);
     const sigset_t set = ending_signals();
     (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
     (void)alarm(TRIAL_S_MAX);
     char root[PATH_BYTES_MAX + 1];
     handover_read_root(supervisor.memory, root);
-    if (argv != NULL && setenv(ROOT_VARIABLE, root, /* overwrite */ 1) == 0 &&
+    if (setenv(ROOT_VARIABLE, root, /* overwrite */ 1) == 0 &&
         setenv(TRIAL_VARIABLE, "1", /* overwrite */ 1) == 0 &&
         (supervisor.dir < 0 || fchdir(supervisor.dir) == 0)) {
-        memcpy(argv, supervisor.argv, (size_t)supervisor.argc * sizeof *argv);
-        argv[supervisor.argc] = (char[]){TRIAL_ARGUMENT};
-        (void)execv(supervisor.program, argv);
+        (void)execv(supervisor.program, supervisor.argv);
     }
     log_warn("trial", "failed", "program=%s reason=\"%s\"", supervisor.program, strerror(errno));
     _exit(1);

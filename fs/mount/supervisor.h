@@ -25,9 +25,6 @@ int supervisor_prepare(int argc, char **argv);
 /* True if a supervisor has started this program only for a trial (trial.h). */
 bool supervisor_is_trial(void);
 
-/* Returns the exit code by which a trial tells the supervisor that it has passed. */
-int supervisor_trial_code(void);
-
 /* Runs in a trial. Returns the path in the tree that is mounted, or "" before the first mount. */
 const char *supervisor_trial_root(void);
 

@@ -165,7 +165,7 @@ both_refuse_tree()
     echo nonsense >"$data/store/CURRENT"
     both_refuse "cannot open the data directory"
     undo_damage
-    configure 1 feature_level 23
+    configure 1 feature_level 24
     both_refuse_tree "a newer quorumd is needed"
     configure 1 feature_level
     start_replica 1

@@ -15,17 +15,17 @@ greet() { timeout 20 python3 -IS "$BATS_TEST_DIRNAME/greet.py" "$@"; }
 
 @test "a client below the floor is refused, and both sides say that it must be upgraded" {
     start_ensemble 1
-    for release in '' 0.9.0 0.10.0+20270104.120000.1187f41e $'0.1 x=y\n'; do
-        prints '*refuses programs older than 0.11.0: upgrade quorumfs on this host*' greet "$T/1/sock" "$release"
+    for release in '' 0.9.0 0.11.0+20270105.120000.9cd08dd8 $'0.1 x=y\n'; do
+        prints '*refuses programs older than 0.12.0: upgrade quorumfs on this host*' greet "$T/1/sock" "$release"
     done
-    has_logged 1 'event=client_refused .*older than 0.11.0: upgrade quorumfs on its host.* host=old-host release='
-    prints welcome greet "$T/1/sock" 0.11.0
-    gives '[.hosts[] | select(.name == "old-host").version] == ["0.11.0"]' ctl 1 --json hosts
+    has_logged 1 'event=client_refused .*older than 0.12.0: upgrade quorumfs on its host.* host=old-host release='
+    prints welcome greet "$T/1/sock" 0.12.0
+    gives '[.hosts[] | select(.name == "old-host").version] == ["0.12.0"]' ctl 1 --json hosts
 }
 
 @test "feature_level accepts nothing below the floor" {
-    SETTINGS='feature_level = 22' write_configs 1
-    fails 2 '*feature_level = 22: must be a number from 23 to *' daemon 1 --check
+    SETTINGS='feature_level = 23' write_configs 1
+    fails 2 '*feature_level = 23: must be a number from 24 to *' daemon 1 --check
 }
 
 @test "the first step of an upgrade passes, but not while a member is unreachable" {
@@ -53,7 +53,7 @@ has_files()
 {
     local dir n
     ctl "$1" --timeout 60 sync
-    has_level "$1" 23
+    has_level "$1" 24
     for dir in before all majority; do
         for n in {1..20}; do
             [ "$(ctl "$1" get "/$dir/$n")" = "data $n" ]

@@ -122,20 +122,6 @@ become_guest()
     [[ $output == *'(ACCESS)' && ! -s $T/k/roots ]]
 }
 
-# Only for 0.11.0, whose quorumctl sends a record like this, and takes the success of the write for that of its claim.
-@test "a long record without a final newline is judged by its write" {
-    once "$A/job" -- true
-    sync -d "$A"
-    local record
-    record=$(awk '{ for (i = NR == 1 ? 1 : 99; i > 0; i--) printf "%s\\x0a", $0 }' "$A/job")
-    claim() { python3 -c 'import os, sys; os.write(os.open(sys.argv[1], os.O_WRONLY), sys.argv[2].encode())' "$@"; }
-    local line
-    line="set -v $(getfattr --only-values -n user.znode.version "$A/job") /job $record"
-    claim "$A/.quorumfs/ctl" "$line"
-    run -1 claim "$B/.quorumfs/ctl" "$line"
-    [[ $output == *'Stale file handle'* ]]
-}
-
 @test "-c gives the whole line to the shell of one host, under the lock" {
     local line='seq 3 | tac >"$M/new" && mv "$M/new" "$M/dump" && echo $0 >>"$T/ran"'
     M=$A SHELL='' prints '' once "$A/job" -c "$line"

@@ -11,16 +11,7 @@ own_replicas
 
 root_of() { findmnt -no FSROOT "$T/$1"; }
 
-has_level() { [ "$(ctl 1 --json status | jq .feature_level)" = "$1" ]; }
-
 has_reloaded() { [ "$(grep -c event=mounted "$T/$1.log")" = 2 ]; }
-
-# Starts one replica, and waits until it has raised the feature level.
-start_at_level()
-{
-    SETTINGS="feature_level = $1" start_ensemble 1
-    wait_for 10 has_level "$1"
-}
 
 # works NAME: a mount writes, and quorumctl finds the node of a file in it and in a bind mount.
 works()
@@ -35,7 +26,7 @@ works()
 }
 
 @test "another user's stat costs no request, and the root keeps its true mode and ACL" {
-    start_at_level 24
+    start_ensemble 1
     mount_tree a
     QUORUMFS_NAME_CACHE=eager mount_tree b
     prints /.quorumfs/root root_of b
@@ -64,7 +55,7 @@ PYTHON
 }
 
 @test "a cached name in the root is recalled, also after a reload" {
-    start_at_level 24
+    start_ensemble 1
     mount_tree a
     QUORUMFS_NAME_CACHE=eager mount_tree b
     cat >"$T/recall.py" <<'PYTHON'
@@ -86,24 +77,30 @@ PYTHON
     prints /.quorumfs/root root_of b
 }
 
+# mount_refused NAME CALL: mounts while that system call fails, which gives the plain root.
+mount_refused()
+{
+    # strace counts for each process. Refusing the first mount(2) would also stop libfuse.
+    local when=1
+    [ "$2" != mount ] || when=2
+    printf '#!/bin/sh\nexec strace -D -f -qq -o /dev/null --seccomp-bpf -e trace=%s -e inject=%s:error=EPERM:when=%s %s "$@"\n' \
+        "$2" "$2" "$when" "$QUORUMFS_BIN/quorumfs" >"$T/refused"
+    chmod +x "$T/refused"
+    ASAN_OPTIONS=detect_leaks=0 PROGRAM=$T/refused mount_with "$1" "$(servers 1)"
+    prints / root_of "$1"
+}
+
 @test "a mount keeps the plain root if a step is refused, and says nothing" {
-    start_at_level 24
+    start_ensemble 1
     for call in unshare mount open_tree setns move_mount; do
-        # strace counts for each process. Refusing the first mount(2) would also stop libfuse.
-        local when=1
-        [ "$call" != mount ] || when=2
-        printf '#!/bin/sh\nexec strace -D -f -qq -o /dev/null --seccomp-bpf -e trace=%s -e inject=%s:error=EPERM:when=%s %s "$@"\n' \
-            "$call" "$call" "$when" "$QUORUMFS_BIN/quorumfs" >"$T/refused"
-        chmod +x "$T/refused"
-        ASAN_OPTIONS=detect_leaks=0 PROGRAM=$T/refused mount_with "$call" "$(servers 1)"
-        prints / root_of "$call"
+        mount_refused "$call" "$call"
         works "$call"
         run -1 grep -E 'level=(warn|error)|^fuse' "$T/$call.log"
     done
 }
 
 @test "a mount starts and ends although its caller ignores SIGCHLD" {
-    start_at_level 24
+    start_ensemble 1
     printf '#!/bin/bash\ntrap "" CHLD\nexec %s "$@"\n' "$QUORUMFS_BIN/quorumfs" >"$T/ignoring"
     chmod +x "$T/ignoring"
     PROGRAM=$T/ignoring mount_with a "$(servers 1)"
@@ -112,15 +109,10 @@ PYTHON
     wait "${HOLDERS[a]}"
 }
 
-@test "below level 24 a mount has the plain root, and a file handle of that root leads nowhere on other mounts" {
-    start_at_level 23
-    mount_tree a
-    prints / root_of a
+@test "a file handle of the plain root leads nowhere on other mounts" {
+    start_ensemble 1
+    mount_refused a unshare
     works a
-    kill_replica 1
-    sed -i '/^feature_level/d' "$T/1/conf"
-    start_replica 1
-    wait_for 10 has_level 24
     mount_tree b
     python <<'PYTHON'
 assert os.listdir(open_handle(B, handle_of(f'{A}/dir'))) == ['a']
@@ -131,7 +123,7 @@ PYTHON
 }
 
 @test "a namespace that receives mounts gets exactly the inner root, and loses it with the unmount" {
-    start_at_level 24
+    start_ensemble 1
     mount_other shared -t tmpfs --make-shared none
     in_background unshare --mount --propagation slave sleep infinity
     local container=$!

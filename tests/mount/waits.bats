@@ -66,8 +66,3 @@ export CASES=waits.py
 @test "processes that the mount cannot see are fenced as one" {
     play unseen_holder
 }
-
-# bats test_tags=large
-@test "below feature level 24, a lost session fails a change in flight" {
-    play older_level
-}

@@ -57,7 +57,7 @@ start_site()
         on_disk "$i" <<SCRIPT
 (umask 077; echo "the key of this test" >/etc/quorumfs/peer.key)
 printf '%s\n' 'id = $i' 'listen = 0.0.0.0:2181' 'data = /var/lib/quorumfs' 'key_file = /etc/quorumfs/peer.key' \
-    '[members]' '1 = 10.78.0.1:2888' '2 = 10.78.0.2:2888' '3 = 10.78.0.3:2888' >/etc/quorumfs/quorumd.conf
+    'plain = loopback' '[members]' '1 = 10.78.0.1:2888' '2 = 10.78.0.2:2888' '3 = 10.78.0.3:2888' >/etc/quorumfs/quorumd.conf
 mkdir /mnt/q
 echo 'unix:/run/quorumfs/quorumd.sock /mnt/q quorumfs _netdev,bg 0 0' >/etc/fstab
 systemctl enable quorumd
@@ -360,12 +360,12 @@ SCRIPT
     prints ran at 4 quorumctl once --per 1d /mnt/q/old.runs -- echo ran
 }
 
-# skips_today RECORD. Only for 0.11.0: its quorumctl exits with 0.
+# skips_today RECORD
 skips_today()
 {
     at 4 quorumctl once --check 2d "$1"
     run at 4 quorumctl once --per 1d "$1" -- echo ran
-    [[ ($status == 0 || $status == 75) && -z $output ]] || [ "$(date +%F)" != "$DAY" ]
+    [[ $status == 75 && -z $output ]] || [ "$(date +%F)" != "$DAY" ]
 }
 
 use_services_with_new_programs()
@@ -425,9 +425,7 @@ try_and_go_back()
     at 1 quorumctl snapshot save --with-keys /root/before.snapshot
     at 3 sed -i "1i feature_level = $level" /etc/quorumfs/quorumd.conf
     install_packages 2 "$NEW_DEBS"
-    run -0 install_new_packages 1
-    [[ $output == *"set 'plain = loopback' first"* ]] # Only for 0.11.0, which admits the client without that line.
-    at 1 sed -i '1i plain = loopback' /etc/quorumfs/quorumd.conf
+    install_new_packages 1
     install_new_packages 3
     install_new_packages 4
     start_job 2 on-old-mount quorumctl once --per 1d /mnt/q/on-old-mount.runs --

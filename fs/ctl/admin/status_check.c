@@ -95,8 +95,7 @@ static void check_backups(struct findings *findings, const Wire__Backups *backup
 {
     if (backups == NULL) {
         add(findings, VERDICT_UNKNOWN,
-            "the last snapshot is unknown: that needs a key for the whole tree, and an upgraded "
-            "replica");
+            "the last snapshot is unknown: that needs a key for the whole tree");
     } else if (backups->saved_s == 0) {
         add(findings, VERDICT_WARNING, "no snapshot was ever saved");
     } else if (backups->saved_s < (uint64_t)(now_s - SNAPSHOT_S_MAX)) {

@@ -40,9 +40,6 @@ void whole_files_load(struct whole_files *files, struct workdir *workdir, bool d
 void whole_files_save(const struct whole_files *files, struct workdir *workdir, struct fetch *fetch,
                       bool is_complete);
 
-/* True if the node has only a part of its content. */
-bool whole_files_is_part(const struct ctl *ctl, const Wire__Attr *attr);
-
 /* Gives each open file of the subtree the attributes of its recorded version, and records all files. Afterwards only those
  * files have `stays_open`. `is_top` says that the subtree is the copied path itself. Fails with ERR_BUSY if the records are
  * unknown and `excludes` (left_out.h) does not cover an open file, or with ERR_MEMORY. */

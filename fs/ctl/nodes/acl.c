@@ -17,7 +17,7 @@ static enum err show(struct ctl *ctl)
     if (err != ERR_OK || answer->attr == NULL) {
         return err != ERR_OK ? err : ERR_MALFORMED;
     }
-    const ProtobufCBinaryData acl = wire_effective_acl(answer);
+    const ProtobufCBinaryData acl = answer->effective_acl;
     (void)acl_print(acl.data, acl.len, &text);
     if (ctl->json) {
         ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("acl", text),
@@ -43,7 +43,7 @@ static void warn_if_narrower(struct ctl *ctl)
     if (ctl_fetch(ctl, REQUEST_XATTRS(AT_TARGET(ctl)), &answer) != ERR_OK) {
         return;
     }
-    const ProtobufCBinaryData acl = wire_effective_acl(answer);
+    const ProtobufCBinaryData acl = answer->effective_acl;
     if (!ctl_is_equal(acl, answer->acl) && acl_print(acl.data, acl.len, &text) == ERR_OK) {
         message_print(
             LOG_LEVEL_WARN, ctl->argv[0],

@@ -12,17 +12,6 @@
 
 #define TORN "this write continues a line that was dropped: write the whole line again"
 
-/* Only for 0.11.0: its `quorumctl once` sends a record of runs in one write without a newline, and ignores the close. It would
- * take a lost claim for its own, and run the job a second time. */
-static bool is_record_of_runs(const char *bytes, size_t len)
-{
-    static const char end_of_titles[] = " SECONDS RESULT   HOST\\x0a";
-    static const char end_of_run[] = "\\x0a";
-
-    return memmem(bytes, len, end_of_titles, strlen(end_of_titles)) != NULL &&
-           memcmp(bytes + len - strlen(end_of_run), end_of_run, strlen(end_of_run)) == 0;
-}
-
 static bool repeats_end_of_line(const struct ctl_input *input, const char *bytes, size_t len)
 {
     return input->failure != ERR_OK && input->held > 0 && input->held + len == input->text.len &&
@@ -52,8 +41,7 @@ enum err ctl_input_add(struct ctl_input *input, const char *bytes, size_t len,
         return input->failure == ERR_CANCELED ? ERR_INVALID : input->failure;
     }
     const char *newline = memrchr(bytes, '\n', len);
-    bool is_whole = !input->has_written && newline == NULL &&
-                    (len < CTL_FULL_WRITE_BYTES || is_record_of_runs(bytes, len));
+    bool is_whole = !input->has_written && newline == NULL && len < CTL_FULL_WRITE_BYTES;
     bool was_torn = input->is_torn;
     drop_whole_lines(input);
     input->has_written = true;

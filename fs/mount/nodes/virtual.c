@@ -96,7 +96,7 @@ static enum err value_name(struct source node, struct buffer *out)
 
 static enum err value_acl(struct source node, struct buffer *out)
 {
-    const ProtobufCBinaryData acl = wire_effective_acl(node.asked);
+    const ProtobufCBinaryData acl = node.asked->effective_acl;
 
     return acl_print(acl.data, acl.len, out);
 }

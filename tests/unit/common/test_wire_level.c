@@ -11,9 +11,9 @@
 /* Above every field number and enum value of wire.proto. */
 #define NUMBER_MAX 100u
 
-#define LEVEL_RELEASED 23u /* the level of the last release */
+#define LEVEL_RELEASED 24u /* the level of the last release */
 /* The fields and enum values of requests that have no row. A new one needs a row; this number rises only with the floor. */
-#define KNOWN_TO_THE_FLOOR 95u
+#define KNOWN_TO_THE_FLOOR 97u
 
 /* How many fields and enum values each level has added, counted at every place where they can occur. */
 struct census {
@@ -66,8 +66,9 @@ static void count_message(struct census *census, const ProtobufCMessageDescripto
 
 TEST(everything_in_a_log_entry_has_a_level_and_released_levels_stay)
 {
-    static const unsigned released[LEVEL_RELEASED + 1] = {
-        0, 416, 0, 102, 98, 14, 34, 53, 60, 12, 0, 15, 83, 48, 3, 18, 35, 13, 3, 9, 12, 4, 3, 36};
+    static const unsigned released[LEVEL_RELEASED + 1] = {0,  416, 0,  102, 98, 14, 34, 53, 60,
+                                                          12, 0,   15, 83,  48, 3,  18, 35, 13,
+                                                          3,  9,   12, 4,   3,  36, 16};
     struct census census = {0};
 
     count_message(&census, &wire__command__descriptor);

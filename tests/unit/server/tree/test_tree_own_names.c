@@ -80,7 +80,7 @@ TEST_F(a_deploy_gets_the_failed_step_and_the_closed_directory_beside_the_output)
     const Wire__HostReport *listed = page->reports[0];
     assert_int_equal(listed->kind, op->kind);
     assert_int_equal(listed->failed_step, op->failed_step);
-    assert_true(listed->reads_escapes && !listed->is_busy);
+    assert_false(listed->is_busy);
     assert_int_equal(listed->closed_dir.len, 8);
     assert_memory_equal(listed->closed_dir.data, "/etc/ssl", 8);
     assert_memory_equal(listed->output.data, "why", 3);
