@@ -29,12 +29,12 @@ void opened_done(struct opened *opened);
  * -ENOSYS if the request is newer than this program,
  * -EIO if the file was lost with a previous process,
  * -ENFILE or -ENOMEM if the file or the request cannot be recorded,
- * -ETIMEDOUT if the previous process may have executed a request that must not run twice. */
+ * -ETIMEDOUT if the previous process may have executed a request that must not run twice: an append, a change of a name, a
+ * create with O_EXCL, or the creation or removal of an attribute. */
 int opened_request(struct opened *opened, void *message, size_t len);
 
 /* Call opened_answer before writing a reply, and opened_answered afterwards. iov[0] is the header of the reply. If the
- * reply opens a file, the file gets its number. A resent request might repeat a change of names or attributes that the
- * previous process has already made. So in the reply to such a request, EEXIST, ENOENT and ENODATA become ETIMEDOUT. */
+ * reply opens a file, the file gets its number. */
 void opened_answer(struct opened *opened, const struct iovec *iov, int count);
 void opened_answered(struct opened *opened, uint64_t unique, bool is_delivered);
 
