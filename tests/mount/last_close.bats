@@ -32,6 +32,10 @@ mount_without_kcmp()
     run_script last_close.py handed_down
 }
 
+@test "beside a crowd of other writers, a rewrite is whole and its last close waits" {
+    run_script last_close.py crowd
+}
+
 @test "beside every kind of second open, a rewrite is whole and its last close waits" {
     prints ok=432 run_script last_close.py pairs own inherited later foreign given received
 }

@@ -174,6 +174,14 @@ def diverging():
     join(fork(rewrite))
 
 
+def crowd():
+    """Other processes have the file open 40 times."""
+    name = new_file()
+    others = [start_child(lambda: os.open(f'{A}/{name}', MODES['w'])) for _ in range(40)]
+    assert result_of(fork(lambda: finish(name, begin(name), b'ab'))) == 'ok'
+    kill(*others)
+
+
 def same_number():
     """$T/local is a new tmpfs, which numbers its files in order."""
     wanted = os.stat(f'{A}/{(name := new_file())}').st_ino
