@@ -287,6 +287,19 @@ fails(ESTALE, open_handle, A, gone)
 PYTHON
 }
 
+@test "the handle of a deep directory is valid on a host that has not used its path" {
+    mkdir -p "$A/a/b/c/d" "$A/a/b/e"
+    touch "$A/a/b/c/d/f"
+    mount_tree c
+    python "$T/c" <<'PYTHON'
+for name, names in ('a/b/c/d', ['f']), ('a/b/e', []), ('a/b', ['c', 'e']):
+    fd = open_handle(ARGS[0], handle_of(f'{A}/{name}'))
+    assert sorted(os.listdir(fd)) == names
+    assert os.readlink(f'/proc/self/fd/{fd}') == f'{ARGS[0]}/{name}'
+    assert os.path.samestat(os.fstat(fd), os.stat(f'{ARGS[0]}/{name}'))
+PYTHON
+}
+
 @test "open files, working directories and mappings survive a restart; lost state gives EIO" {
     run_script recover.py "$(server_of a)" "${HOLDERS[a]}"
 }
