@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/locks/lease and of its effect on locks. A program that may lose a lock is told at once, a program that
- * only waits keeps waiting, and no lock is left without an owner.
+ * Tests of fs/mount/locks/lease and of its effect on locks. A program that may have lost a lock waits, one that
+ * has lost it is told at once, and no lock is left without an owner.
  */
 #include "fs/mount/locks/lease.h"
 
@@ -11,8 +11,27 @@
 
 #include "common/base/clock.h"
 #include "fs/mount/ops/ops.h"
+#include "fs/mount/publish/reader.h"
 #include "tests/lib/emulator.h"
 #include "tests/lib/locks.h"
+
+int fuse_reply_attr(fuse_req_t req, const struct stat *attr, double attr_timeout)
+{
+    (void)attr, (void)attr_timeout;
+    return fuse_reply_err(req, 0);
+}
+
+int fuse_reply_write(fuse_req_t req, size_t count)
+{
+    (void)count;
+    return fuse_reply_err(req, 0);
+}
+
+int fuse_reply_buf(fuse_req_t req, const char *buf, size_t size)
+{
+    (void)buf, (void)size;
+    return fuse_reply_err(req, 0);
+}
 
 FIXTURE(void, locks_setup, locks_teardown);
 
@@ -33,48 +52,159 @@ static void renew_lease(void)
     lease_attached(mount);
 }
 
-/* The lease ends and returns, and the session survives. */
-static void interrupt_lease(void)
+static void end_lease(void)
 {
     env.status.lease_valid = false;
-    assert_true(lease_is_dead(mount, locker));
-    renew_lease();
+    lease_attached(mount); /* as the timer does */
+}
+
+/* Ends the session; the mount gets a new session at once. */
+static void lose_session(void)
+{
+    env.status.session = LOCKS_TICKET + 1;
+    lease_session_lost(mount);
+}
+
+/* Sends READ through the handle. A direct read names a lock owner. */
+static void start_read(const struct handle *handle, bool is_for_pages)
+{
+    struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)handle,
+                                .lock_owner = is_for_pages ? 0 : USUAL_OWNER};
+    ops_read(fixture_request("read"), FILE_NODEID, 1, 0, &fi);
+}
+
+static void start_write(bool is_page)
+{
+    struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)locker, .writepage = is_page};
+    locker->room_bytes = UINT32_MAX;
+    ops_write(fixture_request("pwrite"), FILE_NODEID, "x", 1, 0, &fi);
+}
+
+/* Takes a lock on a cached file of a `hard` mount, and lets the lease end. */
+static void begin_doubt(void)
+{
+    locker->direct = true;
+    content_set(mount, file, content_new("", 0, file->attr.mzxid));
+    locks_take_flock();
+    end_lease();
+    assert_true(order_inode_waits(mount, FILE_NODEID));
     locks_invalidate();
 }
 
 /* ---- The end of the lease ---- */
 
-TEST_F(a_waiter_whose_file_has_a_lock_is_told_at_the_end_of_the_lease)
+TEST_F(the_end_of_the_lease_drops_the_pages_of_a_locked_file)
 {
     locks_shorten_lease();
     locks_take_flock();
-    locks_queue();
-    locks_wait();
-    assert_true(clock_boottime_ms() >= env.status.lease_until_ms);
-    assert_true(locker->dead);
-    /* The session may live on: the ticket is cancelled, and a grant that came first is released. */
-    expect_events("fcntl -> EIO; cancel 90");
-    locks_answer("cancel");
-    expect_events("unlock");
-}
-
-TEST_F(a_lease_that_is_renewed_ends_later)
-{
-    locks_shorten_lease();
-    locks_take_flock();
-    locks_queue();
     env.status.lease_until_ms += LOCKS_LEASE_MS;
-    locks_wait();
+    env.holds_lease = false;
+    RUN_UNTIL(order_inode_waits(mount, FILE_NODEID));
     assert_true(clock_boottime_ms() >= env.status.lease_until_ms);
-    expect_events("fcntl -> EIO; cancel 90");
-    answer_error("cancel", ERR_CANCELED);
+    assert_true(doubt_covers_inode(mount, file));
+    assert_false(locker->dead);
 }
 
-TEST_F(a_request_that_is_answered_later_leaves_no_lock)
+TEST_F(the_calls_of_a_locked_file_wait_for_the_lease_and_then_go_on)
 {
-    locks_shorten_lease();
+    struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)locker};
+    begin_doubt();
+    ops_getattr(fixture_request("getattr"), FILE_NODEID, &fi);
+    start_read(locker, false /* is_for_pages */);
+    start_write(false /* is_page */);
+    ops_fallocate(fixture_request("fallocate"), FILE_NODEID, 0, 0, 2, &fi);
+    ops_setattr(fixture_request("ftruncate"), FILE_NODEID, &(struct stat){.st_size = 3},
+                FUSE_SET_ATTR_SIZE, &fi);
+    end_lease();
+    expect_events("");
+    assert_false(publish_is_pending(file));
+    renew_lease();
+    locks_invalidate();
+    assert_null(mount->tasks->first);
+    assert_int_equal(publish_length(file, locker), 3);
+    assert_false(doubt_covers_inode(mount, file));
+    expect_events("getattr -> OK; read -> OK; pwrite -> OK; fallocate -> OK; ftruncate -> OK");
+}
+
+TEST_F(a_call_that_waits_for_the_lease_fails_with_the_session)
+{
+    begin_doubt();
+    start_write(false /* is_page */);
+    lose_session();
+    locks_wait();
+    expect_events("pwrite -> EIO");
+    assert_false(publish_is_pending(file));
+    /* A program that opens the file now does not fill the cache again either. */
+    assert_true(lease_forbids_page_cache(file));
+}
+
+TEST_F(a_call_of_a_soft_mount_gives_up_and_leaves_the_descriptor_alive)
+{
+    begin_doubt();
+    env.options.hard = false;
+    env.status.leader = 0;
+    mount_note_outage(mount, ERR_NO_LEADER);
+    start_read(locker, false /* is_for_pages */);
+    expect_events("read -> ETIMEDOUT");
+    assert_false(locker->dead);
+}
+
+TEST_F(the_writeback_of_a_page_does_not_wait_for_the_lease)
+{
+    begin_doubt();
+    start_write(true /* is_page */);
+    expect_events("pwrite -> OK");
+}
+
+TEST_F(a_page_fault_goes_on_for_an_invalidation_and_its_page_is_dropped_again)
+{
+    begin_doubt();
+    start_read(locker, true /* is_for_pages */);
+    start_read(locker, false /* is_for_pages */);
+    end_lease();
+    expect_events("");
+    order_inode(mount, FILE_NODEID, false /* attr_only */);
+    end_lease();
+    expect_events("read -> OK");
+    locks_invalidate();
+    /* The next page fault would go on for that drop, and so on. */
+    start_read(locker, true /* is_for_pages */);
+    end_lease();
+    assert_false(order_inode_waits(mount, FILE_NODEID));
+    task_fail(mount->tasks->first->next, ERR_CANCELED);
+    end_lease();
+    assert_true(order_inode_waits(mount, FILE_NODEID));
+    renew_lease();
+    expect_events("read -> EINTR; read -> OK");
+}
+
+TEST_F(another_program_reads_a_file_in_doubt_and_its_pages_are_dropped_again)
+{
+    struct handle *other = file_open(O_RDONLY, getppid());
+    assert_int_equal(reader_open(mount, other, &file->kinode, 0, NULL), ERR_OK);
+    begin_doubt();
+    start_read(other, true /* is_for_pages */);
+    expect_events("read -> OK");
+    end_lease();
+    assert_true(order_inode_waits(mount, FILE_NODEID));
+}
+
+TEST_F(a_waiter_whose_file_has_a_lock_waits_on_without_a_lease)
+{
+    locks_take_flock();
+    locks_queue();
+    end_lease();
+    renew_lease();
+    locks_grant();
+    locks_invalidate();
+    expect_events("fcntl -> OK");
+}
+
+TEST_F(a_request_that_is_answered_after_its_descriptor_has_died_leaves_no_lock)
+{
     locks_take_flock();
     locks_lock(locker);
+    lease_refused(mount, file, LOCKS_TICKET);
     locks_wait();
     expect_events("lock; fcntl -> EIO");
     answer_ok("lock", .queued = true, .zxid = LOCKS_TICKET);
@@ -82,50 +212,18 @@ TEST_F(a_request_that_is_answered_later_leaves_no_lock)
     expect_events("cancel 90");
 }
 
-TEST_F(an_owner_requests_a_lock_again_only_after_releasing_its_old_one)
+TEST_F(a_publish_and_the_unlock_behind_it_outlast_the_lease)
 {
-    struct handle *other = file_open(O_RDWR, getpid());
-    locks_shorten_lease();
-    locks_take_flock();
-    locks_lock(locker);
-    locks_wait();
-    renew_lease();
-    locks_invalidate();
-    locks_lock(other);
-    expect_events("lock; fcntl -> EIO; unlock");
-    locks_answer("lock");
-    fixture_answer(&env.call[3], ERR_OK, WIRE(Answer, answer, )); /* the newest unlock */
-    expect_events("unlock");
-    fixture_answer(&env.call[2], ERR_OK, WIRE(Answer, answer, )); /* the unlock before it */
-    locks_answer("lock");
-    expect_events("lock; fcntl -> OK");
-}
-
-TEST_F(no_program_waits_for_a_publish_after_the_end_of_the_lease)
-{
-    locks_shorten_lease();
     locks_take_lock();
     locks_write(locker);
-    start_fsync(true /* uninterruptible */);
-    locks_wait();
-    expect_events("write 0:x fence=90; fsync -> EIO");
-    /* The publish in flight may still arrive, so the unlock follows it. */
+    end_lease();
+    assert_true(publish_is_pending(file) && lease_is_needed(mount));
     owner_release_handle(locker);
+    expect_events(""); /* The session may be lost. */
     renew_lease();
-    expect_events("");
+    expect_events("write 0:x fence=90");
     locks_commit();
     expect_events("unlock");
-}
-
-TEST_F(a_dead_file_is_not_read_from_the_page_cache)
-{
-    locks_take_lock();
-    assert_false(lease_forbids_page_cache(file));
-    env.status.lease_valid = false;
-    assert_true(lease_is_dead(mount, locker));
-    assert_int_equal(fixture_invalidations(FILE_NODEID, NULL), 1);
-    /* A program that opens the file now does not fill the cache again either. */
-    assert_true(lease_forbids_page_cache(file));
 }
 
 TEST_F(a_file_that_was_refused_a_lock_lives_on)
@@ -135,7 +233,7 @@ TEST_F(a_file_that_was_refused_a_lock_lives_on)
     expect_events("lock; fcntl -> EAGAIN");
     locks_write(locker);
     env.status.lease_valid = false;
-    assert_false(lease_is_dead(mount, locker));
+    assert_false(doubt_covers(mount, locker));
     assert_true(publish_is_pending(file));
     owner_release_handle(locker);
     assert_null(mount->locks->releases);
@@ -146,7 +244,7 @@ TEST_F(a_file_lives_on_if_no_program_was_told_of_its_lock)
     locks_lock(locker);
     answer_error("lock", ERR_TIMEOUT);
     env.status.lease_valid = false;
-    assert_false(lease_is_dead(mount, locker));
+    assert_false(doubt_covers(mount, locker));
     env.status.lease_valid = true;
     locks_lock(locker);
     answer_error("lock", ERR_LOCKED);
@@ -169,132 +267,18 @@ TEST_F(a_lost_session_does_not_affect_the_files_of_processes_without_locks)
     assert_true(locker->dead);
     /* The publish is held back, because it would fail if it were sent in the lost session. */
     assert_true(publish_is_pending(file) && !publish_is_in_flight(file));
-    assert_false(lease_is_dead(mount, other));
-}
-
-/* ---- Dead descriptors keep their locks ---- */
-
-TEST_F(a_dead_descriptor_keeps_its_lock_and_delays_a_reload_until_its_close)
-{
-    locks_take_lock();
-    interrupt_lease();
-    expect_events("");
-    assert_true(lease_is_needed(mount));
-    locks_close(locker);
-    expect_events("close -> EIO; unlock");
-    locks_answer("unlock");
-    assert_false(lease_is_needed(mount));
-}
-
-TEST_F(a_dead_descriptor_unlocks)
-{
-    struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)locker, .lock_owner = USUAL_OWNER};
-    locks_take_flock();
-    interrupt_lease();
-    ops_flock(fixture_request("flock"), FILE_NODEID, &fi, LOCK_EX);
-    expect_events("flock -> EIO");
-    ops_flock(fixture_request("flock"), FILE_NODEID, &fi, LOCK_UN);
-    expect_events("flock -> EIO; unlock flock");
-    locks_answer("unlock");
-    assert_false(lease_is_needed(mount));
-}
-
-/* Sends F_SETLK for ten bytes through the handle. */
-static void set_ten_bytes(struct handle *handle, short type, off_t start)
-{
-    struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)handle, .lock_owner = USUAL_OWNER};
-    struct flock lock = {.l_type = type, .l_start = start, .l_len = 10, .l_pid = getpid()};
-    ops_setlk(fixture_request("fcntl"), FILE_NODEID, &fi, &lock, 0 /* sleep */);
-}
-
-TEST_F(an_unlock_through_one_dead_descriptor_leaves_the_ranges_of_another)
-{
-    struct handle *other = file_open(O_RDWR, getpid());
-    set_ten_bytes(locker, F_WRLCK, 20);
-    const struct fixture_call lock = *fixture_call("lock");
-    locks_answer("lock");
-    set_ten_bytes(other, F_WRLCK, 40);
-    locks_answer("lock");
-    locks_invalidate();
-    expect_events("lock; fcntl -> OK; lock; fcntl -> OK");
-    env.status.lease_valid = false;
-    assert_true(lease_is_dead(mount, other));
-    interrupt_lease();
-    set_ten_bytes(locker, F_UNLCK, 20);
-    expect_events("fcntl -> EIO; unlock");
-    assert_int_equal(fixture_call("unlock")->lock_start, 20);
-    assert_int_equal(fixture_call("unlock")->lock_end, lock.lock_end);
-    locks_answer("unlock");
-    assert_true(lease_is_needed(mount));
+    assert_false(other->dead);
 }
 
 TEST_F(a_lost_session_leaves_no_lock_that_delays_a_reload)
 {
     locks_take_flock();
-    interrupt_lease();
-    lease_session_lost(mount);
+    end_lease();
+    assert_true(lease_is_needed(mount));
+    lose_session();
     assert_false(lease_is_needed(mount));
-    expect_events("");
-}
-
-TEST_F(a_repeated_request_that_fails_at_the_end_of_the_lease_releases_nothing)
-{
-    locks_shorten_lease();
-    locks_take_flock();
-    locks_ask(locker, FLOCK, WRITE, );
-    locks_wait();
-    locks_answer("lock");
-    expect_events("lock flock; flock -> EIO");
-}
-
-TEST_F(the_writes_of_a_job_are_published_before_its_dead_lock_is_released)
-{
-    struct handle *other = file_open(O_RDWR, getpid());
-    locks_take_flock();
-    env.status.lease_valid = false;
-    assert_true(lease_is_dead(mount, locker));
-    locks_write(other);
-    owner_release_handle(locker);
-    expect_events(""); /* The session may be lost. */
-    renew_lease();
-    expect_events("write 0:x");
-    locks_commit();
-    expect_events("unlock flock");
-}
-
-TEST_F(a_new_flock_of_the_same_process_replaces_its_dead_one)
-{
-    env.tid = getppid(); /* qemu-user shows a process the start of the asking thread as its own. */
-    struct handle *reopened = file_open(O_RDWR, getpid());
-    locks_take_flock();
-    interrupt_lease();
-    locks_ask(reopened, FLOCK, WRITE, .owner = USUAL_OWNER + 1);
-    expect_events("unlock flock; lock flock owner=6");
-    answer_error("lock", ERR_LOCKED);
-}
-
-TEST_F(a_process_that_has_only_the_pid_of_the_holder_replaces_nothing)
-{
-    struct handle *other = file_open(O_RDWR, getpid());
-    locks_take_flock();
-    locker->locks->granted_ms = 1; /* before this process began */
-    interrupt_lease();
-    locks_ask(other, FLOCK, WRITE, .owner = USUAL_OWNER + 1);
-    expect_events("lock flock owner=6");
-    answer_error("lock", ERR_LOCKED);
-}
-
-TEST_F(a_new_byte_range_lock_survives_the_close_of_the_dead_descriptor)
-{
-    struct handle *reopened = file_open(O_RDWR, getpid());
-    locks_take_lock();
-    interrupt_lease();
-    locks_lock(reopened);
-    locks_answer("unlock");
-    locks_answer("lock");
-    locks_invalidate();
     locks_close(locker);
-    expect_events("unlock; lock; fcntl -> OK; close -> EIO");
+    expect_events("close -> EIO");
 }
 
 /* ---- Grants ---- */
@@ -331,11 +315,11 @@ TEST_F(a_waiter_needs_no_lease)
 {
     query_ticket(LOCKS_SESSION, false);
     locks_grant();
-    assert_false(lease_is_dead(mount, locker));
+    assert_false(doubt_covers(mount, locker));
     expect_events("");
     expect_grant_after_attach();
     env.status.lease_valid = false;
-    assert_true(lease_is_dead(mount, locker));
+    assert_true(doubt_covers(mount, locker));
 }
 
 TEST_F(a_lock_that_is_granted_at_once_waits_for_the_lease_too)
@@ -347,18 +331,36 @@ TEST_F(a_lock_that_is_granted_at_once_waits_for_the_lease_too)
     expect_grant_after_attach();
 }
 
-TEST_F(no_lock_is_granted_without_a_lease)
+TEST_F(a_try_that_is_granted_without_a_lease_waits_for_the_lease)
 {
+    locks_ask(locker, RANGE, WRITE, .wait = false);
+    env.status.lease_valid = false;
+    locks_answer("lock");
+    expect_events("lock");
+    expect_grant_after_attach();
+}
+
+TEST_F(a_soft_mount_grants_no_try_without_a_lease)
+{
+    env.options.hard = false;
     locks_ask(locker, RANGE, WRITE, .wait = false);
     env.status.lease_valid = false;
     locks_answer("lock");
     expect_events("lock; fcntl -> EIO; unlock");
     locks_answer("unlock");
-    assert_false(lease_is_dead(mount, locker)); /* The handle has never held a lock. */
+    assert_false(doubt_covers(mount, locker)); /* The handle has never held a lock. */
 }
 
-TEST_F(a_new_session_does_not_have_the_lock)
+TEST_F(a_waiter_asks_again_in_a_new_session)
 {
+    query_ticket(LOCKS_SESSION + 1, true);
+    expect_events("lock");
+    answer_error("lock", ERR_DEADLOCK);
+}
+
+TEST_F(a_new_session_of_a_soft_mount_does_not_have_the_lock)
+{
+    env.options.hard = false;
     query_ticket(LOCKS_SESSION + 1, true);
     expect_events("fcntl -> EIO; cancel 90");
     locks_answer("cancel");
@@ -369,13 +371,6 @@ TEST_F(a_new_session_does_not_have_the_lock)
 /* Publishes the pending changes, compares the events, and commits the write. */
 #define expect_publish(text) \
     (assert_true(publish_now(file, NULL)), expect_events(text), locks_commit())
-
-/* Ends the session; the mount gets a new session at once. */
-static void lose_session(void)
-{
-    env.status.session = LOCKS_TICKET + 1;
-    lease_session_lost(mount);
-}
 
 static void truncate_by_path(pid_t pid)
 {
@@ -426,17 +421,17 @@ TEST_F(a_change_by_path_names_the_lock_of_its_process)
 TEST_F(a_process_that_lost_a_lock_changes_nothing_by_path_until_it_has_another)
 {
     locks_take_lock();
-    assert_false(lease_is_lost_to(mount, file, getpid()));
+    assert_false(lease_is_lost_to(file, getpid()));
     lose_session();
-    assert_true(lease_is_lost_to(mount, file, getpid()));
-    assert_false(lease_is_lost_to(mount, file, getppid()));
+    assert_true(lease_is_lost_to(file, getpid()));
+    assert_false(lease_is_lost_to(file, getppid()));
     struct handle *reopened = file_open(O_RDWR, getpid());
-    assert_true(lease_is_lost_to(mount, file, getpid()));
+    assert_true(lease_is_lost_to(file, getpid()));
     locks_lock(reopened);
     locks_answer("lock");
     locks_invalidate();
     expect_events("lock; fcntl -> OK");
-    assert_false(lease_is_lost_to(mount, file, getpid()));
+    assert_false(lease_is_lost_to(file, getpid()));
 }
 
 TEST_F(the_write_of_a_closed_file_is_not_sent_in_the_next_session)
@@ -459,6 +454,7 @@ TEST_F(the_write_of_a_closed_file_is_not_sent_in_the_next_session)
 
 TEST_F(the_write_of_a_killed_process_is_not_kept_although_it_is_gone_before_its_call_fails)
 {
+    env.options.hard = false;
     skip_if_emulated();
     pid_t writer = fork();
     assert_true(writer >= 0);
@@ -515,7 +511,7 @@ TEST_F(a_lock_is_lost_if_a_write_under_it_is_refused)
     start_fsync(false /* uninterruptible */);
     locks_write(locker);
     answer_error("write", ERR_LOCK_LOST);
-    assert_true(lease_is_dead(mount, locker));
+    assert_true(locker->dead);
     assert_int_equal(mount->lease->lost_locks, 1);
     assert_false(publish_is_pending(file));
     locks_invalidate();

@@ -269,27 +269,27 @@ TEST_F(a_lost_session_removes_all_nodes_and_kills_the_open_files)
     (void)make(11);
     struct handle *maker = make_open(12);
     struct handle *other = handle_open(mount, dir, O_RDONLY, child);
-    assert_false(lease_is_dead(mount, maker));
+    assert_false(maker->dead);
     env.call_err = ERR_LIMIT;
     lease_session_lost(mount);
     expect_nothing_left();
     assert_int_equal(mount->lease->lost_sessions, 1);
     assert_int_equal(mount->lease->lost_nodes, 3);
     assert_int_equal(mount->lease->lost_locks, 0);
-    assert_true(lease_is_dead(mount, maker));
-    assert_false(lease_is_dead(mount, other));
+    assert_true(maker->dead);
+    assert_false(other->dead);
     child_end();
     (void)uv_run(&env.loop, UV_RUN_NOWAIT);
     expect_events("");
 }
 
-TEST_F(an_fd_node_is_dead_without_a_lease_but_stays_until_its_close)
+TEST_F(an_fd_node_is_in_doubt_without_a_lease_and_stays_until_its_close)
 {
     struct handle *maker = make_open(10);
     env.status.lease_valid = false;
-    assert_true(lease_is_dead(mount, maker));
+    assert_true(doubt_covers(mount, maker));
     env.status.lease_valid = true;
-    assert_true(lease_is_dead(mount, maker));
+    assert_false(doubt_covers(mount, maker) || maker->dead);
     expect_events("");
     assert_true(lease_is_needed(mount));
     locks_invalidate();

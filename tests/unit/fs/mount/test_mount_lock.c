@@ -32,14 +32,13 @@ static void lose_leader(void)
 
 TEST_F(an_unlock_continues_after_its_caller_is_gone)
 {
-    locks_shorten_lease();
     locks_take_lock();
     locks_unlock();
     expect_events("unlock");
     /* The unlock is retried as long as the session lives. */
     assert_int_equal(fixture_call("unlock")->options.timeout_ms, 0);
-    locks_wait();
-    expect_events("F_UNLCK -> EIO");
+    task_fail(mount->tasks->first, ERR_TIMEOUT);
+    expect_events("F_UNLCK -> ETIMEDOUT");
     assert_non_null(mount->locks->releases);
     locks_answer("unlock");
 }
