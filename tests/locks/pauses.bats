@@ -27,6 +27,11 @@ load ../lib/cases
 }
 
 # bats test_tags=large
+@test "a lock on a file with its holder's own pid makes a job, whenever the pid is written, and no other content does" {
+    play pid_files
+}
+
+# bats test_tags=large
 @test "SIGCONT does not end a pause, TERM and timeout kill without a handler, and so does a new session" {
     play ends
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the processes of a job outside a lock directory (docs/reference/locks.md, "Which locks make a job"). Such a job is a
+ * Finds the processes of the job of an flock or fcntl lock (docs/reference/locks.md, "Which locks make a job"). Such a job is a
  * "family": its root, which has opened the locked file, and the root's descendants. Runs in the supervisor.
  *
  *     master                  no member, although all share its process group
