@@ -10,7 +10,6 @@ import struct
 import subprocess
 import sys
 
-from jobs import guarded_groups
 from world import PATIENCE, T, World, read, wait_until, write
 
 ROOT = f'{T}/servers'
@@ -169,16 +168,14 @@ class Shell(Talker):
 
 def cut(world, host):
     session = host.status('session').strip()
-    wait_until(lambda: read(f'{host.root}.log').count(b'event=job_paused') == 3, 'the worker, the delivery and the task are paused')
     world.replicas[0].ctl('session', 'kill', session)
     host.link.heal()
-    wait_until(lambda: read(f'{host.root}.log').count(b'event=job_killed') >= 3, 'they are killed')
+    wait_until(lambda: host.status('lost_sessions') == '1', 'the mount knows of the loss')
 
 
 def restart(world, host):
-    stops = read(f'{host.root}.log').count(b'event=job_stopped')
     host.holder.terminate()
-    wait_until(lambda: read(f'{host.root}.log').count(b'event=job_stopped') == stops + 3, 'they are stopped')
+    wait_until(lambda: b'event=stops_with_lock' in read(f'{host.root}.log'), 'the mount stops')
     host.link.heal()
     assert host.holder.wait(PATIENCE) == 0
     host.mount()
@@ -190,18 +187,17 @@ def servers_survive(world):
     *others, mail = programs = Php(), Scheduler(), Sqlite(), Shell(), Postfix()
     for trouble in cut, restart:
         name = trouble.__name__
-        wait_until(lambda: guarded_groups(host) == 0, 'no job is left')
         for program in others:
             program.hold(name)
-        wait_until(lambda: guarded_groups(host) == 4, 'the supervisor knows the worker, and logrotate with its script')
         host.link.delay(0.3)
         mail.hold(name)
-        wait_until(lambda: guarded_groups(host) == 5, 'the delivery has its lock')
+        wait_until(lambda: f'/{name}.box'.encode() in world.replicas[0].ctl('locks', '-r', '/'), 'the delivery has its lock')
         host.link.stall()
         trouble(world, host)
         for program in programs:
             assert program.process.poll() is None and program.serves(name), f'{program} after the {name}'
-    assert re.search(rb'event=job_unguarded .*interactive shell', read(f'{host.root}.log'))
+    log = read(f'{host.root}.log')
+    assert re.search(rb'event=job_unguarded .*interactive shell', log) and not re.search(rb'event=job_(stopped|killed)', log)
 
 
 def main(case):

@@ -21,7 +21,7 @@ teardown()
     netns_teardown
 }
 
-@test "lock holders on a host that is cut off get EIO before other hosts get their locks" {
+@test "lock holders on a host that is cut off wait before other hosts get their locks, and then get EIO" {
     start_netns_ensemble 3
     old=$(leader)
     # The leader stays with the majority, so that no election is needed.

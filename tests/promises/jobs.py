@@ -5,6 +5,7 @@ Each job appends its name to a file on the local disk while it works, so the ord
 The mounts send signals, so this runs only in a pid namespace of its own.
 """
 import contextlib
+import fcntl
 import itertools
 import os
 import re
@@ -13,7 +14,7 @@ import subprocess
 import time
 
 import journal
-from world import T, error_of, read, sync, wait_until
+from world import LIBC, T, error_of, read, sync, wait_until
 
 # The default options, but for a shorter session. JOB_SESSION=60 takes the default one, and needs SLOWNESS=4.
 OPTIONS = f'session_timeout={os.environ.get("JOB_SESSION", 8)}'
@@ -31,7 +32,7 @@ KINDS = {
     'removing': FLOCK + 'trap \'flock -u 9; rm -f "$LOCK"\' EXIT; ' + DEAF,
     'opener': 'exec 9>>"$LOCK"; timeout 1h flock 9 || exit; ' + WORK,
 }
-GROUPS = len(KINDS) + 2  # two kinds work under timeout(1)
+GUARDED = 11  # The kinds with a node have 4 process groups, and those with flock(1) have 7 processes.
 # Outside a lock directory. The work of each replaces its shell, so that the number of processes is known.
 FAMILIES = {
     'command': 'exec flock "$LOCK" bash -c "trap \'\' TERM; $WORK"',
@@ -40,6 +41,7 @@ FAMILIES = {
 }
 PROCESSES = 4  # `command` has two
 NUMBERS = itertools.count()
+SYS_PIDFD_GETFD = 438  # on all architectures
 
 
 class Job:
@@ -99,13 +101,28 @@ def serving_process(host):
     return int(read(f'/proc/{pid}/task/{pid}/children').split()[0])
 
 
-def guarded_groups(host):
+def guarding_pipes(host):
     """The supervisor holds each group by three ends of pipes with O_ASYNC: two of its own, and one of the watchdog."""
-    count = 0
     for name in os.listdir(f'/proc/{host.holder.pid}/fdinfo'):
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            count += int(read(f'/proc/{host.holder.pid}/fdinfo/{name}').split()[3], 8) & os.O_ASYNC != 0
-    return count // 3
+            if int(read(f'/proc/{host.holder.pid}/fdinfo/{name}').split()[3], 8) & os.O_ASYNC:
+                yield int(name)
+
+
+def guarded_groups(host):
+    """Counts each process of a family as a group."""
+    return len(list(guarding_pipes(host))) // 3
+
+
+def guarded_and_running(host):
+    """Leaves out those that have ended, such as flock(1), which the supervisor notices only at its next search."""
+    pidfd, owners = os.pidfd_open(host.holder.pid), set()
+    for number in guarding_pipes(host):
+        if (copy := LIBC.syscall(SYS_PIDFD_GETFD, pidfd, number, 0)) >= 0:
+            owners.add(fcntl.fcntl(copy, fcntl.F_GETOWN))
+            os.close(copy)
+    os.close(pidfd)
+    return sum(owner != 0 and error_of(os.kill, owner, 0) == 0 for owner in owners)
 
 
 def send(how, *pids):
@@ -197,7 +214,7 @@ def play(world, path, random, trouble):
     try:
         wait_until(lambda: all(job.beats() for job in jobs), 'the first jobs work')
         # A supervisor that dies takes only the groups with it that it has found.
-        wait_until(lambda: guarded_groups(first) == GROUPS + PROCESSES, 'the supervisor knows all groups')
+        wait_until(lambda: guarded_and_running(first) == GUARDED + PROCESSES, 'the supervisor knows all groups')
         sync(second.root)
         waiters = [Job(second, f'{path}/{kind}', again_and_again(script), beats=20) for kind, script in kinds.items()]
         jobs += waiters

@@ -6,6 +6,7 @@ import multiprocessing
 import os
 import signal
 import subprocess
+import threading
 
 from program import Program
 from world import error_of, read, write
@@ -83,8 +84,8 @@ def holder_is_cut_off(world, path, _):
     fcntl.flock(fd, fcntl.LOCK_EX)
     host.link.stall()
     subprocess.run(['flock', '--wait', '60', f'{world.near.root}/{path}/cut', 'true'], check=True)
+    threading.Timer(0.3, host.link.heal).start()  # duration: a write that did not wait would succeed
     errors = error_of(os.write, fd, b'late'), error_of(os.read, fd, 1)
-    host.link.heal()
     error_of(os.close, fd)  # It may report the loss again.
     host.unmount()
     assert errors == (errno.EIO, errno.EIO), f'write and read give {errors} after another host has had the lock'
