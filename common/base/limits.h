@@ -9,8 +9,12 @@
 #define MIB (1024u * 1024u)
 
 /* Tree. */
-#define PATH_BYTES_MAX 4096u                 /* PATH_MAX of Linux */
-#define NAME_BYTES_MAX (PATH_BYTES_MAX - 1u) /* a name that fills a path */
+/* A path from the root of the tree. Programs use relative paths of up to PATH_MAX in directories that may be deep too. */
+#define PATH_BYTES_MAX 16384u
+/* PATH_MAX of Linux. It limits the target of a link, the directory of a key, a mount or an import, and all paths below
+ * FEATURE_LONG_PATHS. */
+#define SHORT_PATH_BYTES_MAX 4096u
+#define NAME_BYTES_MAX       (SHORT_PATH_BYTES_MAX - 1u) /* a name that fills such a path */
 /* NAME_MAX of Linux, and the maximum length of a name in log entries below FEATURE_POSIX. */
 #define NAME_BYTES_OLD 255u
 /* NAME_MAX of Linux, and the longest name that a mount creates. */
@@ -115,6 +119,9 @@
 #define WRITES_IN_FLIGHT_MAX 256u    /* unanswered writes of one session */
 #define SESSIONS_MAX         262144u /* sessions of an ensemble: two each for 100,000 hosts */
 #define ZK_SESSIONS_MAX      196608u /* ZooKeeper sessions; the rest is kept for mounts */
+/* A lapsed session ends after this time, which only serves to collect the sessions of dead hosts. */
+#define LAPSE_S             (24u * 3600u)
+#define LAPSED_SESSIONS_MAX (SESSIONS_MAX / 2u) /* the rest is kept for living clients */
 /* The answers of an expired session are kept for a week, which outlasts the repair of a network. A busy mount has 15 KiB
  * of them, so those of 16,000 such hosts fit. */
 #define KEPT_ANSWERS_S         (7u * 24u * 3600u)

@@ -25,7 +25,8 @@ void session_open(struct client *client)
              .password = wire_bytes(client->session.password, password_len),
              .timeout_ms = client->options.timeout_ms, .nonce = wire_bytes(nonce, sizeof nonce),
              .zxid_seen = client->zxid_seen, .promises = client->options.promises,
-             .marked_zxid = client->session.marked_zxid, .mark = client->session.mark);
+             .marked_zxid = client->session.marked_zxid, .mark = client->session.mark,
+             .may_lapse = client->options.may_lapse);
     link_send(client->link, TO_REPLICA(OPEN, open, open));
     client->session.open_boot_ms = clock_boottime_ms();
     client->session.open_ns = clock_monotonic_ns();
@@ -160,6 +161,7 @@ static void note_attached(struct client *client, const Wire__Opened *opened)
     client->status.epoch = opened->epoch;
     client->status.feature_level = opened->feature_level;
     client->session.timeout_ms = opened->timeout_ms;
+    client->session.is_mount = opened->is_mount;
     if (opened->password.len == PASSWORD_BYTES) {
         memcpy(client->session.password, opened->password.data, PASSWORD_BYTES);
     }

@@ -267,7 +267,7 @@ static _Noreturn void exec_trial(void)
     const sigset_t set = ending_signals();
     (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
     (void)alarm(TRIAL_S_MAX);
-    char root[PATH_BYTES_MAX + 1];
+    char root[SHORT_PATH_BYTES_MAX + 1];
     handover_read_root(supervisor.memory, root);
     if (setenv(ROOT_VARIABLE, root, /* overwrite */ 1) == 0 &&
         setenv(TRIAL_VARIABLE, "1", /* overwrite */ 1) == 0 &&

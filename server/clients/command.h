@@ -40,6 +40,8 @@ struct session_request {
     /* The client's pings renew the session while the attach is still on its way through the log. */
     bool renews_at_once;
     bool is_zookeeper;
+    bool is_mount;
+    bool may_lapse; /* needs is_mount */
 };
 
 /* Proposes to open a session or to attach to one. client_protocol.opened reports the outcome. Fails with ERR_LIMIT if

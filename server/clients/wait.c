@@ -26,6 +26,7 @@ struct waits {
     struct wait_list asking;
     struct wait_tree applying;
     struct wait_list cold;
+    struct wait_list proposed;
     struct wait_list large;
     TAILQ_HEAD(, client) blocked; /* clients with waits in WAIT_BLOCKED */
     size_t count;                 /* number of wait_for_ensemble waits, in any state */
@@ -52,6 +53,7 @@ struct waits *waits_new(void)
         TAILQ_INIT(&waits->asking);
         RB_INIT(&waits->applying);
         TAILQ_INIT(&waits->cold);
+        TAILQ_INIT(&waits->proposed);
         TAILQ_INIT(&waits->large);
         TAILQ_INIT(&waits->blocked);
     }
@@ -60,9 +62,9 @@ struct waits *waits_new(void)
 
 void waits_free(struct waits *waits)
 {
-    CHECK(waits == NULL ||
-          (TAILQ_EMPTY(&waits->asking) && RB_EMPTY(&waits->applying) && TAILQ_EMPTY(&waits->cold) &&
-           TAILQ_EMPTY(&waits->large) && TAILQ_EMPTY(&waits->blocked)));
+    CHECK(waits == NULL || (TAILQ_EMPTY(&waits->asking) && RB_EMPTY(&waits->applying) &&
+                            TAILQ_EMPTY(&waits->cold) && TAILQ_EMPTY(&waits->proposed) &&
+                            TAILQ_EMPTY(&waits->large) && TAILQ_EMPTY(&waits->blocked)));
     free(waits);
 }
 
@@ -72,6 +74,7 @@ static void move(struct waits *waits, struct wait *wait, enum wait_place place)
     struct client *client = wait->client;
     struct wait_list *const lists[] = {[WAIT_ASKS] = &waits->asking,
                                        [WAIT_COLD] = &waits->cold,
+                                       [WAIT_PROPOSED] = &waits->proposed,
                                        [WAIT_LARGE] = &waits->large,
                                        [WAIT_BLOCKED] = &client->blocked};
 
@@ -137,6 +140,7 @@ static bool end(struct replica *replica, struct wait *wait)
         wait->check != NULL ? wait->check(replica, client, wait) : WAIT_READY;
     if (obstacle != WAIT_READY) {
         static const enum wait_place places[] = {[WAIT_ON_DISK] = WAIT_COLD,
+                                                 [WAIT_ON_LOG] = WAIT_PROPOSED,
                                                  [WAIT_NO_ROOM] = WAIT_BLOCKED,
                                                  [WAIT_NO_MEMORY] = WAIT_LARGE};
         if (wait->place != places[obstacle]) {
@@ -217,6 +221,16 @@ static void check_cold(struct replica *replica)
     }
 }
 
+static void check_proposed(struct replica *replica)
+{
+    struct wait *wait = TAILQ_FIRST(&replica->waits->proposed);
+    while (wait != NULL) {
+        struct wait *next = TAILQ_NEXT(wait, link);
+        (void)end(replica, wait);
+        wait = next;
+    }
+}
+
 static void check_large(struct replica *replica)
 {
     struct wait *wait = NULL;
@@ -227,6 +241,7 @@ static void check_large(struct replica *replica)
 
 void waits_recheck(struct replica *replica)
 {
+    check_proposed(replica);
     check_large(replica);
     struct client *client = TAILQ_FIRST(&replica->waits->blocked);
     while (client != NULL) {

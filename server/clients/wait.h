@@ -18,12 +18,13 @@ struct replica;
 
 /* The states of a wait. wait_for_ensemble starts in WAIT_ASKS, and moves to WAIT_APPLIES when the read index arrives.
  * wait_for_zxid starts in WAIT_APPLIES. Once the awaited entry is applied, check() is called. If it returns WAIT_READY,
- * over() is called. Otherwise the wait moves to WAIT_COLD, WAIT_BLOCKED or WAIT_LARGE and is checked again later. */
+ * over() is called. Otherwise the wait moves to one of the later states, and is checked again later. */
 enum wait_place {
     WAIT_NOWHERE,
     WAIT_ASKS,
     WAIT_APPLIES,
     WAIT_COLD,
+    WAIT_PROPOSED,
     WAIT_BLOCKED,
     WAIT_LARGE,
 };
@@ -32,6 +33,7 @@ enum wait_place {
 enum wait_obstacle {
     WAIT_READY,   /* none */
     WAIT_ON_DISK, /* the store is still fetching rows; the wait moves to WAIT_COLD */
+    WAIT_ON_LOG,  /* the reply needs an entry that is on its way; the wait moves to WAIT_PROPOSED */
     WAIT_NO_ROOM, /* the client's queue or this iteration is full; the wait moves to WAIT_BLOCKED */
     WAIT_NO_MEMORY, /* see waits_admit_large; the wait moves to WAIT_LARGE */
 };

@@ -71,6 +71,8 @@ static void put_replica(struct buffer *out, struct replica *replica, const struc
     gauge(out, "nodes", "nodes in the tree", tree_node_count(replica->tree));
     gauge(out, "data_bytes", "bytes of data in all nodes", tree_data_bytes(replica->tree));
     gauge(out, "sessions", "sessions in the ensemble", sessions_count(replica->sessions));
+    gauge(out, "lapsed_sessions", "sessions that have timed out, and keep locks that nobody wants",
+          tree_lapsed_sessions(replica->tree));
     gauge(out, "locks", "held locks and waiting lock requests in the ensemble",
           tree_lock_count(replica->tree));
     gauge(out, "promises", "nodes cached by mounts, whose changes this replica must report",

@@ -25,6 +25,9 @@ struct read {
 
 /* Executes a read against the current state of the tree. Sends the Answer, which can grant promises. */
 void answer_read(struct replica *replica, struct client *client, const Wire__Request *request);
+/* Proposes the end of the lapsed sessions that keep a LockRead from its answer. Returns one of them, or 0 if there is none. */
+uint64_t answer_end_lapsed(struct replica *replica, struct client *client,
+                           const Wire__Request *request);
 /* True if the read would not block on the disk (nodes/cached.h). */
 bool answer_is_cached(struct replica *replica, const Wire__Request *request);
 

@@ -62,6 +62,7 @@ struct tree {
     uint64_t lock_count;  /* held and waiting locks; counted at startup */
     uint64_t session_count;
     uint64_t zookeeper_session_count; /* sessions of ZooKeeper clients; counted at startup */
+    uint64_t lapsed_count;            /* lapsed sessions; counted at startup */
     uint64_t ending_session;          /* one of the sessions that are ending, or 0 */
     struct ending_cursor ending_cursor;
     uint32_t feature_level;
@@ -75,7 +76,8 @@ struct tree {
     struct lock_front locks_waiting;
     struct zxid_base zxid_bases[ZXID_BASES_MAX]; /* copy of the 'M' 'z' row, ascending */
     size_t zxid_base_count;
-    char import_target[PATH_BYTES_MAX + 1]; /* copy of the 'M' 'i' row; empty if there is none */
+    char import_target[SHORT_PATH_BYTES_MAX +
+                       1]; /* copy of the 'M' 'i' row; empty if there is none */
     bool has_move;
     /* The last import that has kept sessions (ops/move.c). */
     struct move {

@@ -36,6 +36,7 @@ struct tree_output {
     void *names_start;       /* first object in `names`; NULL before the first log entry */
     struct buffer gone_acls; /* ACLs of the removed nodes */
     struct buffer grants;    /* array of struct tree_grant */
+    struct buffer ended;     /* array of uint64_t: see tree_result.ended */
     struct tree_part *parts; /* results of the parts of a transaction */
     size_t part_capacity;
     struct tree_quota_excess over;

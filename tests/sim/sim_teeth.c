@@ -156,6 +156,15 @@ static const struct tooth teeth[PLANT_COUNT] = {
     [PLANT_SECOND_TRY_NOT_KEPT] = {"second-try-not-kept", "a third session does so"},
     [PLANT_SNAPSHOT_LACKS_KEPT] = {"snapshot-lacks-kept",
                                    "a snapshot lacks the answers of expired sessions"},
+    [PLANT_LAPSE_IGNORES_WAITERS] = {"lapse-ignores-waiters",
+                                     "a session lapses with a wanted lock"},
+    [PLANT_LAPSE_KEEPS_NODES] = {"lapse-keeps-nodes", "a session lapses with ephemeral nodes"},
+    [PLANT_LAPSED_BLOCKS] = {"lapsed-blocks", "a lapsed lock refuses a request"},
+    [PLANT_LAPSED_OUTLIVES_LOCKS] = {"lapsed-outlives-locks",
+                                     "a lapsed session returns without its locks"},
+    [PLANT_LAPSED_STAYS] = {"lapsed-stays", "a lapsed session outlives its day"},
+    [PLANT_LAPSED_NOT_LOADED] = {"lapsed-not-loaded",
+                                 "a start or a snapshot overlooks lapsed sessions"},
 };
 
 /* ---- one seed ---- */

@@ -29,7 +29,8 @@ void session_print_client(const Wire__Session *session)
         (void)printf("%s %s %s\n", ESCAPED(session->host), ESCAPED(session->program),
                      ESCAPED(session->address));
     } else {
-        (void)printf("%s %s\n", ESCAPED(session->host), ESCAPED(session->program));
+        (void)printf("%s %s%s\n", ESCAPED(session->host), ESCAPED(session->program),
+                     session->is_lapsed ? " (lapsed)" : "");
     }
 }
 
@@ -47,6 +48,7 @@ json_t *session_json(const Wire__Session *session)
                   FIELD("ephemerals", session->ephemerals), FIELD("locks", session->locks),
                   FIELD("host", session->host), FIELD("program", session->program),
                   FLAG("is_here", session->is_here),
+                  FIELD_IF(session->is_lapsed, "lapsed", json_true()),
                   FIELD_IF(session->is_here, "address", session->address),
                   FIELD_IF(session->key.len != 0, "key", session->key));
 }

@@ -12,7 +12,7 @@
 /* The origin of the tree that a copy shows, as a replica has reported it. */
 struct copy_origin {
     uint8_t ensemble[CLIENT_ENSEMBLE_BYTES];
-    char key_root[PATH_BYTES_MAX + 1];
+    char key_root[SHORT_PATH_BYTES_MAX + 1];
     bool read_only;
 };
 

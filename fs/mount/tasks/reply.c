@@ -70,7 +70,7 @@ bool dirents_reply(const struct dirents *dirents)
 
 void reply_target(struct task *task, const void *target, size_t len)
 {
-    if (len == 0 || len >= PATH_BYTES_MAX) {
+    if (len == 0 || len >= SHORT_PATH_BYTES_MAX) {
         task_fail(task, ERR_MALFORMED);
     } else {
         (void)fuse_reply_buf(task->req, target, len);

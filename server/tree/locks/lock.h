@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "server/tree/nodes/session_row.h"
 #include "server/tree/tree_internal.h"
 
 /* ---- locks/lock_row.c ---- */
@@ -39,6 +40,9 @@ bool lock_each_of_owner(struct tree *tree, struct lock_set set, const struct tre
 /* Visits the locks that a session holds, for all its lock owners. */
 bool lock_each_of_holder(struct tree *tree, struct lock_set set, uint64_t session, lock_fn *each,
                          void *arg);
+/* Visits the locks and requests of this type that belong to lapsed sessions. */
+bool lock_each_lapsed(struct tree *tree, struct lock_set set, enum lock_type type, lock_fn *each,
+                      void *arg);
 /* Visits all held locks and waiting requests of a session, on all nodes. */
 void lock_each_of_session(struct tree *tree, uint64_t session, indexed_lock_fn *each, void *arg);
 /* Visits the waiting byte-range requests of one owner, on all nodes. */
@@ -56,9 +60,14 @@ bool lock_load(struct tree *tree, struct lock_set set, enum lock_state state,
                const struct tree_lock *which, struct tree_lock *out);
 void lock_store(struct tree *tree, struct lock_set set, enum lock_state state,
                 const struct tree_lock *lock);
-/* Removes a lock, which must exist. */
+/* Removes a lock, which must exist. That of a lapsed session needs its type too. */
 void lock_remove(struct tree *tree, struct lock_set set, enum lock_state state,
                  const struct tree_lock *lock);
+/* Add and remove the row by which lock_each_lapsed finds a lock. lock_store and lock_remove do that themselves. */
+void lock_index_lapsed(struct tree *tree, struct lock_set set, enum lock_state state,
+                       const struct tree_lock *lock);
+void lock_unindex_lapsed(struct tree *tree, struct lock_set set, enum lock_state state,
+                         const struct tree_lock *lock);
 /* Counts all locks at startup, for tree_lock_count. */
 void locks_load(struct tree *tree);
 
@@ -128,8 +137,29 @@ bool lock_closes_cycle(struct tree *tree, struct lock_set set, const struct tree
 void lock_let_blockers_pass(struct apply *apply, struct lock_set set,
                             const struct tree_lock *wanted);
 
+/* ---- locks/lock_lapsed.c ---- */
+
+/* Visits the locks and requests of a session, with all their fields. each() may call into the tree. */
+typedef bool loaded_lock_fn(struct tree *tree, const struct indexed_lock *found);
+bool lock_each_loaded(struct tree *tree, uint64_t session, loaded_lock_fn *each);
+/* True if no waiting request of another session conflicts with a lock or a request of this one. */
+bool locks_are_unwanted(struct tree *tree, uint64_t session);
+/* Begin and end a session's lapse, and store the session. It keeps its locks. */
+void locks_lapse(struct apply *apply, struct session_row *session);
+void locks_end_lapse(struct tree *tree, struct session_row *session);
+/* Appends the be64 id of the session of each lapsed lock or request that conflicts with `wanted`. */
+void lock_find_lapsed(struct tree *tree, struct lock_set set, const struct tree_lock *wanted,
+                      struct buffer *sessions);
+/* Removes all locks and requests of a session if it is lapsed, and lists it in tree->output.ended. The same entry must then
+ * call session_end_lapsed. */
+void locks_take_from_lapsed(struct apply *apply, uint64_t id);
+/* Call when a file has lost one of several names. Nothing else would show that later. */
+void locks_note_lost_name(struct tree *tree, uint64_t ino);
+
 /* ---- for the rest of the tree ---- */
 
+/* Makes the change of locks that `op` asks for. May call locks_take_from_lapsed, even if it fails. */
+enum err lock_apply(struct apply *apply, const Wire__LockOp *op);
 /* True if a write with this fence may proceed. A fence is the zxid of a lock. The session must still hold a lock on the
  * node, and must have been opened before that zxid. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence);

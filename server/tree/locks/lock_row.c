@@ -7,17 +7,20 @@
  *      are found by the 'K' rows.
  *   2. The row 'K' be64(session) counts the session's locks. It is absent if the count is 0.
  *   3. No row of a set sorts before the `from` key of the set's lock_front.
+ *   4. Each lock of a lapsed session has a second 'L' row, keyed by its type.
  */
 #include "server/tree/locks/lock.h"
 
 #define LOCK_FORMAT_BASE  1u
-#define LOCK_FORMAT_ASKED 2u /* from FEATURE_ZOOKEEPER on */
-#define LOCK_FORMAT_SINCE 3u /* from FEATURE_CLIENTS on */
-#define LOCK_FORMAT_NAMED 4u /* from FEATURE_PASSING on */
-#define LOCK_ROW_BYTES    (63u + LOCK_PROGRAM_BYTES_MAX)
+#define LOCK_FORMAT_ASKED 2u  /* from FEATURE_ZOOKEEPER on */
+#define LOCK_FORMAT_SINCE 3u  /* from FEATURE_CLIENTS on */
+#define LOCK_FORMAT_NAMED 4u  /* from FEATURE_PASSING on */
+#define LOCK_FORMAT_LINKS 5u  /* from FEATURE_LAPSES on */
+#define LOCK_LAPSED       'l' /* stands in the place of the state in the key of invariant 4 */
+#define LOCK_ROW_BYTES    (64u + LOCK_PROGRAM_BYTES_MAX)
 
 /* A lock's row holds a format byte and these fields. LOCK_FORMAT_BASE ends before `asked`. LOCK_FORMAT_ASKED ends
- * before `since_ns`. LOCK_FORMAT_SINCE ends before `passes`. */
+ * before `since_ns`. LOCK_FORMAT_SINCE ends before `passes`, and LOCK_FORMAT_NAMED before `has_lost_name`. */
 static const struct row_field lock_fields[] = {
     ROW_FIELD(tree_lock, type, 1),
     ROW_FIELD(tree_lock, session, 8),
@@ -30,13 +33,15 @@ static const struct row_field lock_fields[] = {
     ROW_FIELD(tree_lock, since_ns, 8),
     ROW_FIELD(tree_lock, passes, 1),
     ROW_FIELD(tree_lock, program, LOCK_PROGRAM_BYTES_MAX),
+    ROW_FIELD(tree_lock, has_lost_name, 1),
     {0},
 };
 
 static const size_t row_bytes[] = {[LOCK_FORMAT_BASE] = 46,
                                    [LOCK_FORMAT_ASKED] = 54,
                                    [LOCK_FORMAT_SINCE] = 62,
-                                   [LOCK_FORMAT_NAMED] = LOCK_ROW_BYTES};
+                                   [LOCK_FORMAT_NAMED] = LOCK_ROW_BYTES - 1,
+                                   [LOCK_FORMAT_LINKS] = LOCK_ROW_BYTES};
 
 /* Offsets in the key of a 'K' row. */
 enum index_offset {
@@ -50,6 +55,9 @@ enum index_offset {
 
 static uint8_t format_of(const struct tree *tree)
 {
+    if (tree->feature_level >= FEATURE_LAPSES) {
+        return LOCK_FORMAT_LINKS;
+    }
     if (tree->feature_level >= FEATURE_PASSING) {
         return LOCK_FORMAT_NAMED;
     }
@@ -61,7 +69,7 @@ static uint8_t format_of(const struct tree *tree)
 
 static void decode(const uint8_t *row, size_t len, struct tree_lock *out)
 {
-    CHECK(row[0] <= LOCK_FORMAT_NAMED && len == row_bytes[row[0]]);
+    CHECK(row[0] <= LOCK_FORMAT_LINKS && len == row_bytes[row[0]]);
     *out = (struct tree_lock){0};
     fields_decode(lock_fields, row + 1, len - 1, out);
 }
@@ -105,6 +113,28 @@ static struct row_key key_of_index(struct lock_set set, enum lock_state state,
     struct row_key key = key_of_owner(lock, state, set.space);
 
     key_append(&key, set.ino, 8);
+    key_append(&key, state == LOCK_HELD ? lock->start : lock->zxid, 8);
+    return key;
+}
+
+static struct row_key key_of_lapsed_type(struct lock_set set, enum lock_type type)
+{
+    struct row_key key = key_of(LOCK_ROW, set.ino);
+
+    key_append(&key, set.space, 1);
+    key_append(&key, LOCK_LAPSED, 1);
+    key_append(&key, type, 1);
+    return key;
+}
+
+static struct row_key key_of_lapsed(struct lock_set set, enum lock_state state,
+                                    const struct tree_lock *lock)
+{
+    struct row_key key = key_of_lapsed_type(set, lock->type);
+
+    key_append(&key, state, 1);
+    key_append(&key, lock->session, 8);
+    key_append(&key, lock->owner, 8);
     key_append(&key, state == LOCK_HELD ? lock->start : lock->zxid, 8);
     return key;
 }
@@ -177,6 +207,14 @@ bool lock_each_of_holder(struct tree *tree, struct lock_set set, uint64_t sessio
                          void *arg)
 {
     struct row_key key = key_of_set(set, LOCK_HELD, &session, 1);
+
+    return row_scan(tree, key, key.len, visit_lock, &(struct visit){.each = each, .arg = arg});
+}
+
+bool lock_each_lapsed(struct tree *tree, struct lock_set set, enum lock_type type, lock_fn *each,
+                      void *arg)
+{
+    struct row_key key = key_of_lapsed_type(set, type);
 
     return row_scan(tree, key, key.len, visit_lock, &(struct visit){.each = each, .arg = arg});
 }
@@ -270,15 +308,37 @@ uint64_t tree_session_locks(struct tree *tree, uint64_t session)
     return row_number(tree, key_of(SESSION_LOCK_ROW, session));
 }
 
+static void put_lock(struct tree *tree, struct row_key key, const struct tree_lock *lock)
+{
+    uint8_t row[LOCK_ROW_BYTES] = {format_of(tree)};
+
+    fields_encode(lock_fields, lock, row + 1);
+    row_put(tree, key, row, row_bytes[row[0]]);
+}
+
+void lock_index_lapsed(struct tree *tree, struct lock_set set, enum lock_state state,
+                       const struct tree_lock *lock)
+{
+    put_lock(tree, key_of_lapsed(set, state, lock), lock);
+}
+
+void lock_unindex_lapsed(struct tree *tree, struct lock_set set, enum lock_state state,
+                         const struct tree_lock *lock)
+{
+    CHECK(lock->type != LOCK_NONE);
+    row_remove(tree, key_of_lapsed(set, state, lock));
+}
+
 void lock_store(struct tree *tree, struct lock_set set, enum lock_state state,
                 const struct tree_lock *lock)
 {
     struct row_key key = key_of_lock(set, state, lock);
     struct lock_front *front = front_of(tree, state);
-    uint8_t row[LOCK_ROW_BYTES] = {format_of(tree)};
 
-    fields_encode(lock_fields, lock, row + 1);
-    row_put(tree, key, row, row_bytes[row[0]]);
+    put_lock(tree, key, lock);
+    if (session_is_lapsed(tree, lock->session)) {
+        lock_index_lapsed(tree, set, state, lock);
+    }
     if (front_is_of(front, &key) &&
         omap_compare(key.bytes, key.len, front->from.bytes, front->from.len) < 0) {
         front->from = key;
@@ -291,6 +351,9 @@ void lock_store(struct tree *tree, struct lock_set set, enum lock_state state,
 void lock_remove(struct tree *tree, struct lock_set set, enum lock_state state,
                  const struct tree_lock *lock)
 {
+    if (session_is_lapsed(tree, lock->session)) {
+        lock_unindex_lapsed(tree, set, state, lock);
+    }
     row_remove(tree, key_of_lock(set, state, lock));
     row_remove(tree, key_of_index(set, state, lock));
     row_add_count(tree, key_of(SESSION_LOCK_ROW, lock->session), -1);

@@ -71,7 +71,7 @@ static void decode(uint64_t id, const uint8_t *row, size_t len, struct tree_clie
     memcpy(out->name, row + KEY_NAME, name_len);
     out->name[name_len] = '\0';
     out->path_len = len - KEY_NAME - name_len;
-    CHECK_OP(out->path_len, <=, PATH_BYTES_MAX);
+    CHECK_OP(out->path_len, <=, SHORT_PATH_BYTES_MAX);
     memcpy(out->path, row + KEY_NAME + name_len, out->path_len);
     out->path[out->path_len] = '\0';
 }
@@ -171,7 +171,7 @@ bool key_is_valid(const void *message)
         return op->secret.len == KEY_SECRET_BYTES;
     }
     /* An admin key cannot be restricted, because its holder could simply create an unrestricted key. */
-    return op->secret.len == KEY_SECRET_BYTES &&
+    return op->secret.len == KEY_SECRET_BYTES && op->path.len <= SHORT_PATH_BYTES_MAX &&
            path_check((const char *)op->path.data, op->path.len, NAME_BYTES_OLD) == ERR_OK &&
            !(op->admin && (op->read_only || op->no_root || op->path.len != 1));
 }

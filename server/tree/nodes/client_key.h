@@ -35,7 +35,7 @@ struct tree_client_key {
     bool no_root; /* requests of root run as the user nobody */
     bool admin;   /* may manage members, keys, sessions and zxids */
     size_t path_len;
-    char path[PATH_BYTES_MAX + 1]; /* the key's directory, or "/" if it is not bound */
+    char path[SHORT_PATH_BYTES_MAX + 1]; /* the key's directory, or "/" if it is not bound */
 };
 
 /* Look up a key by id or by name. Both functions return false if the key does not exist or was removed. */

@@ -186,7 +186,8 @@ enum err history_find(struct tree *tree, const struct tree_address *at,
 {
     struct node_name name = {.bytes = at->path};
     size_t offset = 0;
-    enum err err = path_check((const char *)at->path, at->path_len, tree_name_bytes_max(tree));
+    enum err err =
+        place_check_path(tree, name_of(at->path, at->path_len), tree_name_bytes_max(tree));
 
     *out = NULL;
     *out_dir_len = 0;

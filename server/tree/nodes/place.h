@@ -67,6 +67,8 @@ enum err place_step(struct tree *tree, const struct tree_identity *who, struct p
 enum err place_find_dir(const struct apply *apply, const Wire__Address *at, uint32_t perms,
                         struct place *out, struct node_name *out_name);
 bool address_is_valid(const Wire__Address *at);
+/* Like path_check, with the limit of the tree's feature level. */
+enum err place_check_path(const struct tree *tree, struct node_name path, size_t name_max);
 /* Like address_is_valid, but allows a zxid. */
 bool past_address_is_valid(const Wire__Address *at);
 struct tree_address address_from_wire(const Wire__Address *at);

@@ -78,12 +78,25 @@ static bool is_outdated(const struct apply *apply, const struct record *record)
     return apply->now_ns - record->ended_ns > KEPT_ANSWERS_S * INT64_C(1000000000);
 }
 
+/* Returns the key of the session's row in the queue. An entry that ends several sessions needs longer keys for all but the
+ * first. `first` is the session that the short key must have for that key to be the right one. */
+static struct row_key key_in_queue(struct tree *tree, uint64_t zxid, uint64_t session,
+                                   uint64_t first)
+{
+    struct row_key key = key_of_pair(ANSWER_ROW, QUEUE, zxid);
+
+    if (row_number(tree, key) != first) {
+        key_append(&key, session, 8);
+    }
+    return key;
+}
+
 static void drop(struct tree *tree, struct head *head, uint64_t session,
                  const struct record *record)
 {
     CHECK_OP(head->bytes, >=, record->bytes);
     head->bytes -= record->bytes;
-    row_remove(tree, key_of_pair(ANSWER_ROW, QUEUE, record->ended_zxid));
+    row_remove(tree, key_in_queue(tree, record->ended_zxid, session, /* first */ session));
     tree_answers_drop(tree, session); /* with the record */
 }
 
@@ -149,7 +162,7 @@ void kept_answers_end_session(struct apply *apply, const struct session_row *ses
     }
     struct record record = {.ended_zxid = apply->zxid, .ended_ns = apply->now_ns};
     memcpy(record.password, session->password, PASSWORD_BYTES);
-    row_put_number(tree, key_of_pair(ANSWER_ROW, QUEUE, apply->zxid), id);
+    row_put_number(tree, key_in_queue(tree, apply->zxid, id, /* first */ 0), id);
     resize(apply, id, &record, SESSION_BYTES_MIN + tree_answers_bytes(tree, id));
 }
 

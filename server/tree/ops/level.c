@@ -113,6 +113,41 @@ bool message_is_known(const ProtobufCMessageDescriptor *type, const uint8_t *byt
            level_of_message(type, (struct run){.at = bytes, .len = len}) <= level;
 }
 
+static bool has_long_path(const ProtobufCMessageDescriptor *message, struct run bytes)
+{
+    struct field field;
+
+    while (bytes.len > SHORT_PATH_BYTES_MAX && take_field(&bytes, &field)) {
+        const ProtobufCFieldDescriptor *known =
+            protobuf_c_message_descriptor_get_field(message, field.number);
+        if (known == NULL) {
+            continue;
+        }
+        if (message == &wire__address__descriptor &&
+            known->offset == offsetof(Wire__Address, path) &&
+            field.bytes.len > SHORT_PATH_BYTES_MAX + 1) {
+            return true;
+        }
+        if (known->type == PROTOBUF_C_TYPE_MESSAGE &&
+            has_long_path(known->descriptor, field.bytes)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool message_has_valid_paths(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
+                             size_t len, uint32_t level)
+{
+    return level >= FEATURE_LONG_PATHS ||
+           !has_long_path(type, (struct run){.at = bytes, .len = len});
+}
+
+bool tree_command_has_valid_paths(const uint8_t *bytes, size_t len, uint32_t level)
+{
+    return message_has_valid_paths(&wire__command__descriptor, bytes, len, level);
+}
+
 bool tree_command_is_known(const uint8_t *bytes, size_t len, uint32_t level)
 {
     return message_is_known(&wire__command__descriptor, bytes, len, level);

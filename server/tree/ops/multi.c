@@ -196,6 +196,7 @@ static enum err unpack_uploaded(struct tree *tree, struct progress *progress)
     const Wire__MultiOp *op = progress->uploaded;
     bool is_valid =
         err == ERR_OK && message_is_known(type, bytes.bytes, bytes.len, tree->feature_level) &&
+        message_has_valid_paths(type, bytes.bytes, bytes.len, tree->feature_level) &&
         op->upload == 0 && multi_is_valid(op) && multi_is_of_level(op, tree->feature_level);
     return is_valid ? ERR_OK : ERR_MALFORMED;
 }

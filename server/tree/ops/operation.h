@@ -56,6 +56,9 @@ bool operation_is_valid(const ProtobufCMessage *message);
 /* True if this feature level defines every field of a packed message (ops/level.c). */
 bool message_is_known(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
                       uint32_t level);
+/* False if an address in a packed message is malformed at this feature level, because its path is far too long. */
+bool message_has_valid_paths(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
+                             size_t len, uint32_t level);
 
 /* ---- nodes: ops/create.c, update/dir.c, ops/file.c, update/upload.c, update/attr.c, nodes/xattr.c, ... ---- */
 

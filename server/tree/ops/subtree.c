@@ -191,7 +191,7 @@ static enum err descend(struct removal *removal, const struct node_attr *dir)
     };
     enum err err = access_check(apply->tree, dir, &apply->who, ACCESS_READ);
 
-    if (err == ERR_OK && removal->path.len > PATH_BYTES_MAX) {
+    if (err == ERR_OK && removal->path.len > tree_path_bytes_max(apply->tree)) {
         /* Limiting the path length also limits the depth, and therefore the work of one log entry. */
         err = ERR_NAME_TOO_LONG;
     }

@@ -25,12 +25,14 @@
  *     'W' be64(session) be16(slot)         a saved answer
  *     'W' be64(session)                    the record of an expired session whose answers are kept
  *     'W' be64(0) be64(zxid)               be64(session) that this entry has ended (ops/kept_answers.c)
+ *     'W' be64(0) be64(zxid) be64(session) the same for each further session that this entry has ended
  *     'W' be64(0)                          be64(size of the kept answers) be64(oldest such zxid)
  *     'T' be64(session)                    be64: total size of the session's uploads
  *     'T' be64(session) be64(upload)        summary of an uploaded write
  *     'T' be64(session) be64(upload) be32(part)
  *     'L' be64(ino) space 'h' be64(session) be64(owner) be64(start)   a held lock
  *     'L' be64(ino) space 'w' be64(ticket)                            a waiting request
+ *     'L' be64(ino) space 'l' type state be64(session) be64(owner) be64(start or ticket)   a copy, for a lapsed session
  *     'K' be64(session)                    be64: number of the session's locks
  *     'K' be64(session) be64(owner) state space be64(ino) be64(start or ticket)   empty: index of 'L'
  *     'Q' be64(ino)                        quota of a directory

@@ -3,6 +3,7 @@
  * Removes a name of a node, and with its last name the node and all that refers to it.
  */
 #include "server/tree/update/drop.h"
+#include "server/tree/locks/lock.h"
 #include "server/tree/nodes/data.h"
 #include "server/tree/update/attr.h"
 #include "server/tree/update/ephemeral.h"
@@ -66,6 +67,7 @@ void link_drop(struct apply *apply, struct node *node)
         tree_event_name(tree, node->name); /* a copy, to restore the name at the end */
     node_unlink(tree, node);
     ephemeral_count_name(tree, &node->attr, -1);
+    locks_note_lost_name(tree, node->attr.ino);
     node->attr.links--;
     attr_touch(apply, &node->attr);
     if (!node_is_linked(&node->attr)) {

@@ -82,6 +82,17 @@ void ephemeral_removed(struct tree *tree, const struct node_attr *attr)
     count(tree, owning_session(attr), -1);
 }
 
+void ephemeral_make_persistent(struct tree *tree, struct node_attr *attr)
+{
+    CHECK(attr->owner != 0 && attr->children == 0);
+    ephemeral_removed(tree, attr);
+    if (node_is_linked(attr)) {
+        count(tree, attr->owner, 1 - (int)attr->links);
+    }
+    attr->owner = 0;
+    attr->lifetime = LIFE_PERSISTENT;
+}
+
 void ephemeral_count_name(struct tree *tree, const struct node_attr *attr, int more)
 {
     count(tree, owning_session(attr), more);

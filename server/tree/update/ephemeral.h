@@ -16,6 +16,8 @@ enum err ephemeral_check_room(struct tree *tree, uint64_t session);
  * the counts of ephemeral nodes. */
 void ephemeral_added(struct tree *tree, const struct node_attr *attr);
 void ephemeral_removed(struct tree *tree, const struct node_attr *attr);
+/* Takes a file from its owner. None of its names may be in an ephemeral directory. Call node_store next. */
+void ephemeral_make_persistent(struct tree *tree, struct node_attr *attr);
 /* Checks that a node may move into the directory `to`. Fails with ERR_CROSS_EPHEMERAL if the move would change the
  * session with which the node ends. That change is allowed only for a node with no owner, no children and one name. Can
  * also fail with ERR_EPHEMERAL_CHILDREN or ERR_EPHEMERALS_FULL. */

@@ -62,7 +62,7 @@ static struct node_name path_below(struct tree *tree, uint64_t top, uint64_t dir
         dir = path_row_decode(row, &name);
         CHECK(path_prepend(&path, name));
         /* renames can make a path longer than the limit */
-        path.len = MIN(path.len, PATH_BYTES_MAX);
+        path.len = MIN(path.len, tree_path_bytes_max(tree));
     }
     name = tree_event_name(tree, name_of(path.data, path.len));
     buffer_done(&path);
