@@ -8,11 +8,11 @@
 load ../lib/cases
 export CASES=accepted_writes.py
 
-@test "on a full disk a close waits for room, an exit leaves its data queued, and no removal waits" {
+@test "on a full disk a close waits for room, a killed process leaves its data queued, and no removal waits" {
     play full_disk
 }
 
-@test "an exit waits for room only once, however many files it closes" {
+@test "a killed process waits for room only once, however many files it closes" {
     play exit_with_many_files
 }
 

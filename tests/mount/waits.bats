@@ -20,7 +20,7 @@ export CASES=waits.py
     play tries_for_locks
 }
 
-@test "an exit waits only for timeo, and its data is stored after the outage" {
+@test "a killed process waits only for timeo, and its data is stored after the outage" {
     play exit_in_outage
 }
 
@@ -53,7 +53,7 @@ export CASES=waits.py
 }
 
 # bats test_tags=large
-@test "the change of a holder that has exited in the cut is dropped" {
+@test "the change of a holder that was killed in the cut is dropped" {
     play exited_holder
 }
 

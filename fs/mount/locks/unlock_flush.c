@@ -118,6 +118,23 @@ static bool is_of_others(const struct publish *publish, const struct process_fam
     return found == WRITERS_OTHER;
 }
 
+/* True if the holder's exit will wait for the next change of the file. An exit closes descriptors by their numbers, and so often
+ * unlocks first. On a full disk the unlock must then wait like that close, or the change is dropped and nobody hears of it. */
+static bool is_of_exit(const struct unlock_flush *flush, const struct publish *publish)
+{
+    if (!flush->is_for_exit) {
+        return false;
+    }
+    FOR_EACH_CHANGER(publish->inode, handle)
+    {
+        if ((publish->in_flight ? handle->sent : handle_has_changes(handle)) &&
+            handle_is_used_by(handle, flush->holder.tgid)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* True if the pending patch replaces all of the old content, or if the file has never had content. */
 static bool is_new_content(const struct publish *publish)
 {
@@ -140,7 +157,8 @@ static void ask_for_holder(const struct unlock_flush *flush, struct publish *pub
 {
     struct change *change = publish->in_flight ? &publish->sent : &publish->pending;
     if (!is_of_others(publish, &flush->holder)) {
-        change->is_asked = change->precedes_unlock = true;
+        change->is_asked = true;
+        change->precedes_unlock = change->precedes_unlock || !is_of_exit(flush, publish);
     }
     if (flush->is_for_name && !publish->in_flight && is_new_content(publish)) {
         parts_note_overdue(publish->inode); /* Only its close gives CLOSE_WRITE. */
@@ -167,6 +185,7 @@ static bool file_publish(struct unlock_flush_file *file)
         return false;
     }
     ask_for_holder(file->flush, publish);
+    file->waiter.is_close = is_of_exit(file->flush, publish);
     if (publish->in_flight) {
         return publish_await(file->inode, &file->waiter);
     }
@@ -221,7 +240,7 @@ static void publish_writes(struct unlock_flush *flush)
     DL_FOREACH_SAFE2(flush->mount->publishes->first, publish, next, next)
     {
         bool is_behind_another = publish->in_flight && publish_is_pending(publish->inode);
-        if (is_behind_another || is_uploaded(publish)) {
+        if (is_behind_another || is_uploaded(publish) || is_of_exit(flush, publish)) {
             wait_for(flush, publish->inode);
         } else if (!publish->in_flight && !stays_unpublished(flush, publish)) {
             ask_for_holder(flush, publish);

@@ -23,6 +23,7 @@ enum unlock_flush_phase {
 struct unlock_flush {
     void (*done)(struct unlock_flush *flush);
     bool is_for_name; /* the name that goes may be no lock, so a new content may be half written */
+    bool is_for_exit; /* the holder exits normally, and is about to close its other files */
     /* This and the following fields are private. `mount` is NULL unless the flush is waiting. */
     struct mount *mount;
     struct process_family holder;

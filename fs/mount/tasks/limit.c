@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rules of limit.h. They are evaluated only in an outage, so other calls pay nothing for them.
+ * The rules of limit.h. They are evaluated only for exits and after a long wait, so other calls pay nothing for them.
  */
 #include "fs/mount/tasks/limit.h"
 
@@ -56,12 +56,44 @@ static bool is_reached(struct task *task)
         return false;
     }
     mount_look_for_shutdown(task->mount);
-    return !mount_waits(task->mount) || task->gives_up || task->is_exit || blocks_mirror(task) ||
+    return !mount_waits(task->mount) || task->gives_up || task->is_hurried || blocks_mirror(task) ||
            is_try_for_lock(task);
+}
+
+/* The kernel marks the other threads of a normal exit as signalled, so only the exit code tells. */
+void limit_note_exit(struct task *task)
+{
+    pid_t tid = fuse_req_ctx(task->req)->pid;
+    if (!process_is_ending(tid)) {
+        return;
+    }
+    task->is_normal_exit =
+        mount_waits(task->mount) && !task->mount->is_shutdown && !process_is_killed(tid);
+    task->is_hurried = !task->is_normal_exit;
+}
+
+/* With a leader, a close waits that long only for room, or for a large publish, whose progress extends the deadline. */
+static void limit_closes_in_shutdown(struct mount *mount)
+{
+    for (struct task *task = mount->tasks->first; task != NULL; task = task->next) {
+        if (task->publish.publish == NULL || !task->publish.is_close || task->is_hurried ||
+            uv_now(mount->loop) - task->asked_ms < mount->options->timeo_ms) {
+            continue;
+        }
+        mount_look_for_shutdown(mount);
+        if (mount->is_shutdown) {
+            task->is_hurried = true;
+            task->deadline_ms = uv_now(mount->loop);
+        }
+    }
 }
 
 void limit_waits(struct mount *mount)
 {
+    if (!mount_is_long_without_leader(mount)) {
+        limit_closes_in_shutdown(mount);
+        return;
+    }
     for (struct task *task = mount->tasks->first; task != NULL; task = task->next) {
         if (!is_reached(task)) {
             continue;
