@@ -1,13 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Plants the bug that $PLANT names in a copy of the mount program, which promises.bats must find.
+ * Plants the bug that $PLANT names in a copy of the mount program, which promises.bats must find. A bug is either a PLANT in the product, or
+ * a function that the linker puts around one of the product's.
  */
+#include <errno.h>
+#include <linux/fuse.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/plant.h"
+#include "fs/mount/base/process.h"
+#include "fs/mount/kernel/opened.h"
 
 enum plant planted;
+
+static bool is_chosen(const char *name)
+{
+    const char *chosen = getenv("PLANT");
+    return chosen != NULL && strcmp(chosen, name) == 0;
+}
+
+__typeof__(process_is_killed) real_is_killed __asm__("__real_process_is_killed");
+__typeof__(process_is_killed) planted_is_killed __asm__("__wrap_process_is_killed");
+__typeof__(opened_request) real_request __asm__("__real_opened_request");
+__typeof__(opened_request) planted_request __asm__("__wrap_opened_request");
+
+bool planted_is_killed(pid_t tid)
+{
+    return is_chosen("hasty-exit") ? process_is_ending(tid) : real_is_killed(tid);
+}
+
+int planted_request(struct opened *opened, void *message, size_t len)
+{
+    const struct fuse_in_header *header = message;
+    int result = real_request(opened, message, len);
+    bool repeats = result == -ETIMEDOUT && header->opcode == FUSE_MKDIR && is_chosen("resent-name");
+    return repeats ? OPENED_PASS : result;
+}
 
 __attribute__((constructor)) static void choose_plant(void)
 {
@@ -19,10 +48,9 @@ __attribute__((constructor)) static void choose_plant(void)
         {"first-try", PLANT_FIRST_TRY_FORGOTTEN},
         {"fence", PLANT_LOST_LOCK_NO_FENCE},
     };
-    const char *name = getenv("PLANT");
 
-    for (size_t i = 0; name != NULL && i < sizeof plants / sizeof plants[0]; i++) {
-        if (strcmp(name, plants[i].name) == 0) {
+    for (size_t i = 0; i < sizeof plants / sizeof plants[0]; i++) {
+        if (is_chosen(plants[i].name)) {
             planted = plants[i].plant;
         }
     }

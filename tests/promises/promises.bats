@@ -21,7 +21,7 @@ keeps_promises()
     write_configs 3
     chmod 755 "$T"
     # The test unmounts these itself, unless it is killed.
-    MOUNTS+=(near far container user cut kept hasty mirrored crashing first second blind healthy w{0..3})
+    MOUNTS+=(near far container user cut kept arrivals hasty mirrored crashing first second blind healthy w{0..3})
     # Mounts send signals, so the test has a pid namespace of its own. The inner shell collects its orphans.
     # shellcheck disable=SC2016,SC2086 # to be expanded by that shell; words are wanted
     T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../lib unshare --pid --fork --mount-proc --kill-child sh -c '"$@"; exit' sh \
@@ -86,6 +86,21 @@ finds_plant()
 # bats test_tags=large
 @test "a mount that keeps the changes of a lock's holder breaks them" {
     SUBJECTS=kept PROMISE_SECONDS=1 finds_plant fence 'has passed a lost lock'
+}
+
+# bats test_tags=large
+@test "no marker passes the data of an exit and no change of a name runs twice, in each kind of trouble" {
+    SUBJECTS=arrivals ARRIVAL_TROUBLES=all PROMISE_SECONDS=1 play
+}
+
+# bats test_tags=large
+@test "a mount that lets a normal exit give up breaks them" {
+    SUBJECTS=arrivals ARRIVAL_TROUBLES=cut PROMISE_SECONDS=1 finds_plant hasty-exit 'has passed its data'
+}
+
+# bats test_tags=large
+@test "a mount that repeats a change of a name after a crash breaks them" {
+    SUBJECTS=arrivals ARRIVAL_TROUBLES=crash_mount PROMISE_SECONDS=1 finds_plant resent-name 'has run twice'
 }
 
 # bats test_tags=large

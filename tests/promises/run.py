@@ -45,6 +45,7 @@ SUBJECTS = [
     'once',
     'outage',
     'kept',
+    'arrivals',
     'mirror',
 ] + ['open_files'] * bool(PUBLISH_AFTER)
 ROUND_SECONDS = 4 + int(PUBLISH_AFTER or 0)

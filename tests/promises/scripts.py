@@ -29,7 +29,7 @@ NEEDS_SMALL_DISK = True
 SCRIPTS_MAX = int(os.environ.get('DATA_SCRIPTS', 100))
 OLD, NEW = b'old and good\n', b'new ' * 1500 + b'end\n'
 OUTAGE_SECONDS = 14  # longer than timeo
-FULL_SECONDS = 6  # longer than an exit waits on the hasty host
+FULL_SECONDS = 6  # longer than timeo on the hasty host
 HASTY, PATIENT = 'session_timeout=8,timeo=4', 'session_timeout=120'
 PHASES = 'start', 'open', 'write'
 PLAYS = itertools.count()
