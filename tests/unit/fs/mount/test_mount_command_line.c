@@ -163,6 +163,31 @@ TEST(wrappers_end_at_the_first_process_that_has_other_work)
     }
 }
 
+#define ONE_FILE(tool) "/usr/bin/coreutils~--coreutils-prog-shebang=" tool "~/usr/bin/" tool "~"
+
+TEST(a_tool_of_the_one_file_coreutils_is_judged_like_the_ordinary_one)
+{
+    static const char *const wrappers[] = {ONE_FILE("timeout") "60~mkdir~L~",
+                                           ONE_FILE("timeout") "60~/bin/mkdir~L~",
+                                           "setsid~-w~mkdir~L~", "su~-c~/bin/mkdir L~"};
+    const struct command_line child = line_of(ONE_FILE("mkdir") "L~");
+    assert_true(command_line_is_mkdir(&child));
+    assert_false(command_line_makes_parents(&child));
+    assert_string_equal(command_line_only_path(&child, "mkdir", "L"), "L");
+    for (size_t i = 0; i < sizeof wrappers / sizeof wrappers[0]; i++) {
+        const struct command_line parent = line_of(wrappers[i]);
+        struct command_line tail = child;
+        assert_true(command_line_wraps(&parent, &child, &tail));
+    }
+    struct command_line other = line_of("sh~-c~until /bin/mkdir L; do sleep 1; done~");
+    assert_true(command_line_only_tries(&other, &child));
+    other = line_of("sh~/opt/mkdir~L~");
+    struct command_line tail = child;
+    assert_false(command_line_wraps(&other, &child, &tail));
+    other = line_of("coreutils~--coreutils-prog-shebang=mkdir~");
+    assert_string_equal(other.text, "coreutils");
+}
+
 TEST(a_shell_is_named_after_its_script)
 {
     static const struct {
