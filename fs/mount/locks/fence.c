@@ -57,11 +57,13 @@ static bool ancestry_has(const struct ancestry *ancestry, pid_t pid, uint64_t kn
     return false;
 }
 
+/* A file of another mount can have the same inode number. But an overlay shows our files with a device of its own. */
 static enum answer has_file_open(const struct mount *mount, pid_t pid, const struct handle *handle)
 {
-    const struct descriptor_filter filter = {.st_ino =
-                                                 inode_nodeid(mount, handle->inode->ino, FACE_FILE),
-                                             .access_modes = ACCESS_MODE(handle->flags)};
+    const struct descriptor_filter filter = {
+        .st_ino = inode_nodeid(mount, handle->inode->ino, FACE_FILE),
+        .access_modes = ACCESS_MODE(handle->flags),
+        .device = handle->is_in_layer ? 0 : device_number(mount->device)};
     return process_has_descriptors(pid, filter, 0);
 }
 
