@@ -11,7 +11,8 @@
 #include <stdint.h>
 #include <sys/ioctl.h>
 
-/* An empty attribute of the relay file (relay_socket.h). It exists if the mount can guard a job of the caller. */
+/* An empty attribute of the relay file (relay_socket.h). It exists if the mount can guard a job of the caller. Reading it
+ * fails with ESHUTDOWN while the mount is stopping. */
 #define JOB_LOCK_XATTR "user.quorumfs.guards-jobs"
 
 #define JOB_LOCK_SHARED       0x1u

@@ -27,7 +27,15 @@ mount_k()
 {
     local all
     printf -v all '127.0.0.1:%s,' "${CLIENT_PORTS[@]:1}"
-    mount_with k -o "key=$T/k.key,name=node1" "${all%,}"
+    mount_with k -o "key=$T/k.key,name=node1" "$@" "${all%,}"
+}
+
+# The commands then lock in sessions of their own, which pass through the relay.
+refuse_locks()
+{
+    umount "$K"
+    wait "${HOLDERS[k]}"
+    mount_k -o nolock
 }
 
 guest() { "${GUEST[@]}" "$@"; }
@@ -120,7 +128,8 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
     wait_for 10 ctl_any stat /team/l
 }
 
-@test "a lock and a place in its queue outlast the mount's replica and the mount itself" {
+@test "in a session of its own, a lock and a place in its queue outlast the mount's replica and the mount itself" {
+    refuse_locks
     guest_holds lock --session-timeout 120 "$K/team/l"
     local holder=$! waiter
     in_background "${GUEST[@]}" lock --session-timeout 120 "$K/team/l" -- true
@@ -136,6 +145,7 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
 }
 
 @test "the program ends before its lock is free, although the mount is frozen" {
+    refuse_locks
     guest_holds lock --session-timeout 8 "$K/team/l"
     local holder=$!
     kill -STOP "${MOUNT_PIDS[k]}"
@@ -213,6 +223,7 @@ END
 }
 
 @test "a lock outlasts the replacement of the mount's key, and the host keeps its version" {
+    refuse_locks
     guest_holds lock --session-timeout 120 "$K/team/l"
     local holder=$!
     ctl_any key replace "$KEY" >"$T/k.key"
@@ -227,6 +238,7 @@ END
 
 # The count need not be exact: on a busy machine a program gives up a request for a session, which then counts too.
 @test "the sessions of killed programs count against their user, and those of ended ones do not" {
+    refuse_locks
     install -d -o 1001 "$K/other"
     python3 - "$K" "$T/quorumctl" <<'END'
 import os, signal, subprocess, sys

@@ -181,9 +181,9 @@ get()
 # mount_pod TEAM: prints the name of the pod that mounts the team's directory.
 mount_pod() { kubectl get pods --selector "app=quorumfs-$1" --output name; }
 
-@test "while a mount's pod is away, writes and flock fail, and quorumctl keeps its lock; the next pod comes despite a taint" {
+@test "while a mount's pod is away, writes and flock fail, and the lock of quorumctl ends; the next pod comes despite a taint" {
     local pod
-    in_pod jobs 'quorumctl lock --session-timeout 120 /q/tree/kept -- sleep 1000 &>/dev/null &'
+    in_pod jobs 'quorumctl lock /q/tree/kept -- sleep 1000 &>/dev/null &'
     eventually in_pod jobs '! flock -n /q/tree/kept true'
     pod=$(mount_pod jobs)
     kubectl rollout restart daemonset/quorumfs-jobs
@@ -202,7 +202,7 @@ mount_pod() { kubectl get pods --selector "app=quorumfs-$1" --output name; }
     await_mount quorumfs-jobs
     kubectl taint node node1 dedicated-
     [ "$(in_pod jobs 'cat /q/tree/conf')" = v1 ]
-    run -122 in_pod jobs 'quorumctl lock --nowait /q/tree/kept -- true'
+    in_pod jobs 'quorumctl lock -w 90 /q/tree/kept -- true'
 }
 
 # has_copied POD FILE TEXT

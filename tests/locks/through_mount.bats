@@ -20,19 +20,31 @@ play()
     write_configs 1
     chmod 755 "$T"
     # shellcheck disable=SC2016 # to be expanded by the inner shell, which is process 1 and collects the orphans
-    T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../promises:$BATS_TEST_DIRNAME/../lib unshare --pid --fork --mount-proc --kill-child \
-        setsid sh -c '"$@"; exit' sh python3 -B "$BATS_TEST_DIRNAME/through_mount.py" "$1" 3>&- 8>&-
+    T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../promises:$BATS_TEST_DIRNAME/../lib timeout -s KILL 150 \
+        unshare --pid --fork --mount-proc --kill-child setsid sh -c '"$@"; exit' sh python3 -B "$BATS_TEST_DIRNAME/through_mount.py" "$1" 3>&- 8>&-
 }
 
-@test "each kind of lock is in the session of its mount, unless that cannot guard the job or the user wants another" {
+@test "each kind of lock is in the session of its mount, also with --mount, unless that cannot guard the job or does not show the path" {
     play sessions
 }
 
-@test "a stop of the mount ends the jobs, and a candidate or a waiter goes on" {
+@test "a stop of the mount ends the jobs, and a candidate or a waiter waits for its return" {
     play stop
 }
 
 # bats file_tags=large
+
+@test "--session-timeout has no effect on a lock that a mount holds, and says so" {
+    play timeouts
+}
+
+@test "a try fails on a mount that is stopping, and a waiter keeps its limit even if that freezes" {
+    play stopping
+}
+
+@test "a waiter follows a link that has changed meanwhile" {
+    play moved_link
+}
 
 @test "a user's job that is cut off does no work as root beside the next holder" {
     play work_as_root

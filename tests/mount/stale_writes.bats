@@ -53,8 +53,8 @@ export CASES=stale_writes.py
     play close_with_lock
 }
 
-@test "with a session of their own, quorumctl lock and elect outlast that of their mount, and warn of a shorter timeout" {
-    play outlasting
+@test "the fence spares a process that has the locked file open in another mount" {
+    play file_of_other_mount
 }
 
 @test "quorumctl lock has the mount publish before it releases, also if its keeper is killed" {
@@ -63,10 +63,6 @@ export CASES=stale_writes.py
 
 @test "the half output of a program that quorumctl lock has stopped does not replace the next holder's" {
     play output_of_lock
-}
-
-@test "quorumctl lock and elect stop their program if the mount returns with a longer session" {
-    play longer_session
 }
 
 @test "after an outage, elect ends its previous session as soon as the mount has no writes of the program" {

@@ -22,7 +22,6 @@ bool keeper_uses_mount(const struct keeper *keeper)
 void keeper_avoid_mount(struct keeper *keeper)
 {
     atomic_store(&keeper->launcher.shared->avoids_mount, true);
-    atomic_store(&keeper->launcher.shared->needs_keeper, true);
 }
 
 int keeper_await_child(struct keeper *keeper, pid_t child, uint64_t until_ms)
@@ -108,7 +107,7 @@ static bool may_miss_writes(struct ctl *ctl)
     return state != WRITES_ENDED;
 }
 
-/* The session is left open, so that it ends by its timeout, and thus after the mount's. */
+/* The session is left open, so that a lock in it lasts until its timeout. */
 static _Noreturn void leave_lock(const struct keeper *keeper, enum ctl_exit code)
 {
     message_warn_about(keeper->path, ERR_TIMEOUT,

@@ -19,7 +19,7 @@ struct mount_lock {
 
 #define MOUNT_LOCK_NONE ((struct mount_lock){.ends = {-1, -1}})
 
-/* True if the user has named the lock by a path in a mount that can guard the job. Call after ctl_path. */
+/* True if the mount that the user has named shows ctl->path, and does not say that it cannot guard the job. */
 bool mount_lock_is_offered(const struct ctl *ctl);
 
 /* Returns MOUNT_LOCK_NONE if descriptors run out. */
@@ -31,10 +31,12 @@ static inline bool mount_lock_is_used(const struct mount_lock *lock)
     return lock->ends[0] >= 0;
 }
 
-/* These three fork a child, and return as fork does. The child exits with 0 or an errno of its request.
+/* These four fork a child, and return as fork does. The child exits with 0 or an errno of its request. For the first two, ENOTCONN
+ * means that the mount has stopped or is stopping.
  *
- * The first locks the command's first argument, and fails with ESTALE if that has led to another node meanwhile. `wanted` must
- * lie in shared memory, and gets the fence. */
+ * mount_lock_take locks ctl->path, and fails with ESTALE if that has led to another node meanwhile. `wanted` must lie in shared
+ * memory, and gets the fence. It may be repeated after a failure or a release. */
+pid_t mount_lock_probe(const struct ctl *ctl);
 pid_t mount_lock_take(const struct mount_lock *lock, const struct ctl *ctl,
                       struct job_lock *wanted);
 pid_t mount_lock_check(const struct mount_lock *lock);

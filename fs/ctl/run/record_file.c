@@ -26,11 +26,6 @@
 
 /* ---- through the mount ---- */
 
-static const char *mountpoint_of(const struct ctl *ctl)
-{
-    return (const char *)(ctl->mountpoint.len != 0 ? ctl->mountpoint : ctl->named_mountpoint).data;
-}
-
 static enum err err_of_mount(int errno_value)
 {
     switch (errno_value) {
@@ -72,7 +67,7 @@ static enum err check_mount(const struct ctl *ctl)
     struct mounted mounted;
     enum err err = ERR_CLOSED;
 
-    if (mounted_find(mountpoint_of(ctl), &mounted) && mounted.is_ours) {
+    if (mounted_find(mount_writes_mountpoint(ctl), &mounted) && mounted.is_ours) {
         err = strcmp(mounted.root, "/") == 0 ? ERR_OK : ERR_UNSUPPORTED;
     }
     mounted_done(&mounted);
@@ -83,7 +78,8 @@ static enum err send_to_mount(struct ctl *ctl, const struct buffer *line)
 {
     char path[PATH_MAX];
 
-    if (snprintf(path, sizeof path, "%s/.quorumfs/ctl", mountpoint_of(ctl)) >= (int)sizeof path) {
+    if (snprintf(path, sizeof path, "%s/.quorumfs/ctl", mount_writes_mountpoint(ctl)) >=
+        (int)sizeof path) {
         return ERR_NAME_TOO_LONG;
     }
     pid_t child = mount_writes_fork();
@@ -126,7 +122,7 @@ static enum err sync_mount(struct ctl *ctl)
                  SIG_DFL); /* A monitor may ignore it, which would discard the child's status. */
     pid_t child = mount_writes_fork();
     if (child == 0) {
-        int fd = open(mountpoint_of(ctl), O_RDONLY | O_CLOEXEC);
+        int fd = open(mount_writes_mountpoint(ctl), O_RDONLY | O_CLOEXEC);
         _exit(fd < 0 || fsync(fd) != 0 ? errno : 0);
     }
     return await_child(ctl, child);
