@@ -44,7 +44,7 @@ export CASES=exits.py
     play fence
 }
 
-@test "the closes of a crowd that has waited for one file cost no quadratic work" {
+@test "a close costs no more beside 100 other writers than beside 20" {
     play crowd
 }
 

@@ -173,23 +173,20 @@ def pause(world):
 
 def crowd(world):
     """Counts the mount's system calls that read, most of which read /proc."""
-    host = world.host('host', 1, HASTY, is_remote=True)
-    write(f'{host.root}/status', b'old')
+    host = world.host('host', 1, HASTY)
 
     def reads():
         return int(read(f'/proc/{serving_process(host)}/io').split(b'syscr:')[1].split()[0])
 
-    def cost(count):
-        host.link.stall()
-        runs = [start(host, 'echo up >status') for _ in range(count)]
-        wait_until(lambda: all(is_blocked(run.pid) for run in runs), 'all runs wait')
+    def cost(name, count):
+        others = [start(host, f'exec sleep 1000 >>{name}') for _ in range(count)]
+        wait_until(lambda: all(read(f'/proc/{other.pid}/comm') == b'sleep\n' for other in others), 'all have the file open')
         before = reads()
-        host.link.heal()
-        assert all(run.wait(PATIENCE) == 0 for run in runs)
+        assert start(host, f'for run in 1 2 3 4 5; do echo up >{name}; done').wait(PATIENCE) == 0
         return reads() - before
 
-    few, many = cost(30), cost(150)
-    assert many < 10 * few and newest(world, 'status') == b'up\n', (few, many)
+    few, many = cost('few', 20), cost('many', 100)
+    assert many < 2 * few and newest(world, 'many') == b'up\n', (few, many)
 
 
 main(globals()[sys.argv[1]])
