@@ -404,7 +404,7 @@ SCRIPT
     mv new/{conf,moved}
     chmod 600 new/moved
     q put -r new /config/app
-    wait_for 10 prints 640 stat -c %a etc/moved
+    wait_for 10 prints 600 stat -c %a etc/moved
     start_ctl 1 run --register /config/app/member -- sleep 1000
     wait_for 10 test -e etc/member
     end_process $!

@@ -17,7 +17,7 @@ load ../lib/templates
     prints $'web1 2\n80\ndb1 1' cat web1/conf web1/web/site db1/conf
     prints 'conf, web' ls -Am web1
     prints conf ls -A db1
-    prints 755 stat -c %a web1/conf
+    prints 555 stat -c %a web1/conf
     q deploy -w 20 --at "$first" /config/app
     prints $'v1\nv1' cat web1/conf db1/conf
 }

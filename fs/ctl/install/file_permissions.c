@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See file_permissions.h. A file that has the mode 664 on the host, with `permissions = host`:
+ * See file_permissions.h. With `permissions = host`:
  *
- *     tree        644   755   600   644
- *     installed   664   775   660   664
+ *     tree                               664   644   755   600   664
+ *     a file of the host that has 664    664   664   775   660   664
+ *     a file that the agent creates      664   644   755   600   664
  */
 #include "fs/ctl/install/file_permissions.h"
 
@@ -96,6 +97,17 @@ static void give_to(struct file_permissions *permissions, struct owner owner)
     access->gid = gid;
 }
 
+/* Returns the bits that the name loses if the tree lacks them. What the tree has taken from a new directory stays taken
+ * when the host begins to use that directory. */
+static uint32_t bits_of_tree(const struct permissions_case *name, struct tree_share share)
+{
+    if (share.is_created) {
+        return ACCESSPERMS;
+    }
+    bool is_untouched = permissions_stamp(name->host) == name->share.stamp;
+    return (is_untouched ? name->share.withheld : 0) | (share.is_closed ? S_IRWXO : 0);
+}
+
 struct tree_share permissions_choose(const struct permissions_case *name,
                                      struct file_permissions *out)
 {
@@ -105,8 +117,8 @@ struct tree_share permissions_choose(const struct permissions_case *name,
     if (S_ISREG(name->type) && !name->is_rendered_over_original) {
         follow_execute(&out->access, name->tree_mode);
     }
-    if (share.is_closed) {
-        share.withheld = out->access.mode & ~name->tree_mode & S_IRWXO;
+    share.withheld = out->access.mode & ~name->tree_mode & bits_of_tree(name, share);
+    if (share.withheld != 0) {
         permissions_chmod(&out->access, out->access.mode & ~share.withheld);
     }
     if (name->owner != NULL) {

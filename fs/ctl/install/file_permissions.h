@@ -24,7 +24,7 @@ struct owner {
  * host has then chosen all of them. */
 struct tree_share {
     uint64_t stamp;    /* permissions_stamp of what was installed */
-    uint32_t withheld; /* the host's bits for others, while the tree closes the name */
+    uint32_t withheld; /* the bits that the name gets back when the tree has them again */
     bool is_closed;    /* the tree closes the name to others */
     bool is_created;   /* the name was new, so its whole mode is the tree's */
 };

@@ -128,7 +128,7 @@ static void from_fields(const uint64_t fields[static FIELDS], struct manifest_en
     out->takeover.serial = fields[FIELD_TAKEN_SERIAL];
     out->takeover.is_by_check = fields[FIELD_IS_BY_CHECK] != 0;
     out->share.stamp = fields[FIELD_STAMP];
-    out->share.withheld = fields[FIELD_WITHHELD] & S_IRWXO;
+    out->share.withheld = fields[FIELD_WITHHELD] & ACCESSPERMS;
     out->share.is_closed = fields[FIELD_IS_CLOSED] != 0;
     out->share.is_created = fields[FIELD_IS_CREATED] != 0;
     out->is_rendered = fields[FIELD_IS_RENDERED] != 0;

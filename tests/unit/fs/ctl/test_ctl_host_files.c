@@ -55,6 +55,32 @@ TEST(no_mode_of_the_tree_widens_a_directory_of_the_host)
     }
 }
 
+TEST(a_file_that_the_agent_has_created_narrows_with_the_tree_until_the_host_changes_it)
+{
+    struct file_permissions host = {0};
+    struct permissions_case name = {.type = S_IFREG};
+    const uint32_t modes[] = {0666, 0644, 0600, 0640, 0444, 0755, 0700, 0666};
+
+    for (size_t i = 0; i < sizeof modes / sizeof modes[0]; i++) {
+        assert_int_equal(install(&host, &name, modes[i]), modes[i]);
+    }
+    permissions_chmod(&host.access, 0664);
+    assert_int_equal(install(&host, &name, 0644), 0664);
+    assert_int_equal(install(&host, &name, 0600), 0660);
+}
+
+TEST(a_new_directory_stays_narrow_when_the_host_begins_to_use_it)
+{
+    struct file_permissions host = {0};
+    struct permissions_case name = {.type = S_IFDIR};
+
+    assert_int_equal(install(&host, &name, 0775), 0775);
+    assert_int_equal(install(&host, &name, 0700), 0700);
+    name.holds_host_files = true;
+    assert_int_equal(install(&host, &name, 0700), 0700);
+    assert_int_equal(install(&host, &name, 0775), 0775);
+}
+
 TEST(a_chmod_on_the_host_keeps_a_name_closed)
 {
     struct file_permissions host = make(S_IFREG | 0644, 1, 2);
