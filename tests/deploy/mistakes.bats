@@ -56,3 +56,24 @@ is_refused()
     [[ $output != *sesame* ]]
     send --no-hosts
 }
+
+@test "a secret that would replace a value of .qvalues fails a deploy, whichever of them is new" {
+    version conf.qtmpl '{{ port }} {{ password }}' .qvalues 'port = 80\n[dev*]\npassword = test'
+    echo '{"port": "5432", "prod*": {"password": "sesame"}}' >"$T/secrets"
+    is_refused "*.qsecrets: the secret 'port' would replace the value in line 1 of .qvalues; remove*" --secrets "$T/secrets"
+    [[ $output != *5432* ]]
+    version conf.qtmpl '{{ port }} {{ password }}' .qvalues '[dev*]\npassword = test'
+    send --no-hosts --secrets "$T/secrets"
+    version conf.qtmpl '{{ port }} {{ password }}' .qvalues '[dev*]\npassword = test\nport = 80'
+    is_refused "*the secret 'port' would replace the value in line 3*"
+    q put -r "$T/new" /config/app
+    settle dev1
+    prints '5432 test' cat dev1/conf
+}
+
+@test "a pattern that a wider or equal one overrides fails a deploy" {
+    version conf.qtmpl '{{ backup }}' .qvalues '[db-eu-*]\nbackup = eu\n[db*]\nbackup = us'
+    is_refused "*put [db*] before [db-eu-*]*"
+    version conf.qtmpl '{{ backup }}' .qvalues '[db*]\nbackup = eu\n[db*]\nbackup = us'
+    is_refused "*.qvalues:2: no host gets this value of 'backup', because line 4 overrides it*"
+}

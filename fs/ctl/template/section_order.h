@@ -1,17 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the section for one host that a later pattern overrides. The last value wins, so here db1 becomes a replica too:
+ * Finds the values that others silently override. The last value wins, so here db-eu-1 gets us-store too:
  *
- *     [db1]
- *     role = primary
+ *     [db-eu-*]
+ *     backup = eu-store
  *     [db*]
- *     role = replica
+ *     backup = us-store
  *
- * Does no I/O. Only a deploy refuses this, because stored versions must render as before.
+ * A later section for fewer hosts is no mistake, and neither are two that only overlap, or two with the same value.
+ *
+ * Does no I/O. Only a deploy refuses this, because stored versions must render as before. The functions fail with ERR_CONFIG
+ * and a problem as in values.h, or with ERR_MEMORY.
  */
 #pragma once
 
 #include "fs/ctl/template/values.h"
 
-/* `values` must have only one file. Fails with ERR_CONFIG and a problem as in values.h, or with ERR_MEMORY. */
+/* Compares the lines of `values`, which must have only one file. */
 enum err section_order_check(const struct values *values, const char *file, struct buffer *problem);
+
+/* Refuses a secret that replaces the agent's name, or a value of .qvalues, in a template. `file` has the secrets. */
+enum err section_order_check_secrets(const struct values *values, const char *file,
+                                     struct buffer *problem);
