@@ -41,6 +41,7 @@
  *     deploy_lock, deploy_write                      take the lock; send the change and the rollbacks
  *     deploy_rotation                                refuses to bring old secrets back
  *     deploy_print, deploy_earlier                   tell the user; find the entries of a dead deploy
+ *     deploy_bystanders                              names the agents that fail, but do not count
  *     deploy_stop                                    tells how to go on after a stop with batches
  *     deploy_hosts, deploy_changes                   name the hosts; read the history
  *     deploy_checks, deploy_diff                     examine a version
