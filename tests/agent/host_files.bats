@@ -26,7 +26,7 @@ start()
 
 reports() { wait_for 60 gives ".hosts[] | select(.host == \"$NAME\") | $1" q --json rollout status --long /config; }
 settle() { start "$@" && reports '.state == "applied"'; }
-upload() { q put -r --delete "$T/new" /config/app; }
+upload() { q put -r --delete --modes "$T/new" /config/app; }
 send() { upload && q rollout wait -w 20 /config/app; }
 has() { prints "$1" stat -c '%a %u:%g' "$T/etc/$2"; }
 

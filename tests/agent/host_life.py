@@ -82,7 +82,7 @@ class Life:
         for name in closed:
             (source / name).chmod(0o700)
         print(f'version {version}, closed {closed}', flush=True)
-        subprocess.run([*self.ctl, 'put', '-r', '--delete', source, self.path], check=True, stdout=subprocess.DEVNULL)
+        subprocess.run([*self.ctl, 'put', '-r', '--delete', '--modes', source, self.path], check=True, stdout=subprocess.DEVNULL)
         with subprocess.Popen([*self.ctl, 'watch', self.path, '--install', 'etc', '--state', 'state', '--debounce', '0',
                                '--permissions', self.permissions, '--check', CHECK, '--exec', RELOAD, '--name', 'web'],
                               cwd=self.top) as agent:

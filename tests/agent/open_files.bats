@@ -31,32 +31,50 @@ start()
     OPTIONS='-o publish_after=1' mount_tree a
 }
 
-@test "an agent keeps its copy of an open file, also after a restart, and installs the other files" {
+waits() { wait_for 20 gives '.hosts[0] | .state == "waiting" and (.reason | test("still being written"))' q --json rollout status --long /config/app; }
+
+@test "an agent changes nothing and reports waiting while a file is open, also after a restart" {
     start
     agent /config/app --install "$T/etc"
     installs conf v1
     begin conf half
     echo one >"$APP/other"
-    installs other one
+    waits
     kill "$AGENT"
     wait "$AGENT" || true
+    : >web1.log
     agent /config/app --install "$T/etc"
-    echo two >"$APP/other"
-    installs other two
+    wait_for 20 grep -q 'still being written' web1.log
+    waits
     prints v1 cat etc/conf
-    grep -q 'still being written' web1.log
+    [ ! -e etc/other ]
+    fails 1 '*still being written*' q watch --dry-run --install "$T/etc" /config/app
     exec 7>&- # This close has no data.
     installs conf half
+    installs other one
 }
 
-@test "a new host leaves an open file out until its close" {
+@test "a deploy of the same content ends the wait for a writer that has died" {
     start
-    begin new half
     agent /config/app --install "$T/etc"
     installs conf v1
-    [ ! -e etc/new ]
-    exec 7>&-
-    installs new half
+    in_background python3 -c 'import os, signal
+empty, conf = (os.open(f"a/config/app/{name}", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644) for name in ("empty", "conf"))
+os.write(empty, b"gone")
+os.write(conf, b"half\n")
+signal.signal(signal.SIGUSR1, lambda *_: os.ftruncate(empty, 0))
+while True: signal.pause()'
+    writer=$!
+    wait_for 20 prints gone q get /config/app/empty
+    kill -USR1 "$writer"
+    wait_for 20 prints '' q get /config/app/empty
+    wait_for 20 prints half q get /config/app/conf
+    waits
+    kill_mount a
+    : >new/empty
+    deploy half -w 20
+    prints half cat etc/conf
+    [ -e etc/empty ]
 }
 
 # bats file_tags=large
@@ -89,41 +107,24 @@ start()
     installs conf $'half\nrest'
 }
 
-# lose_state WHAT OPTION...: restarts the agent without these files of its state, while conf is open.
-lose_state()
-{
-    local lost=$1
-    shift
-    start
-    agent /config/app --install "$T/etc" "$@"
-    installs conf v1
-    echo one >"$APP/other"
-    installs other one
-    kill "$AGENT"
-    wait "$AGENT" || true
-    begin conf half
-    # shellcheck disable=SC2086 # several names
-    rm -r $lost
-    agent /config/app --install "$T/etc" "$@"
-    wait_for 20 grep -q 'still being written' web1.log
-    sleep 1 # duration: an installation would follow the line in the log
-    prints v1 cat etc/conf
-    exec 7>&-
-    installs conf half
-}
-
-@test "an agent that has lost its state does not delete its copy of an open file" {
-    lose_state state --delete
-}
-
-@test "an agent whose records and data were lost to a full disk keeps its copy of an open file" {
-    lose_state 'state/watch/whole state/watch/data'
-}
-
 @test "a new host with delete does not wait for an open file that it excludes" {
     start
     begin app.log half
     agent /config/app --install "$T/etc" --delete --exclude '*.log'
     installs conf v1
     [ ! -e etc/app.log ]
+}
+
+@test "an agent does not wait for an excluded file in a directory without a history, or for one beside its template" {
+    start
+    q create --dir /config/app/logs
+    q history --none /config/app/logs
+    q create /config/app/one.qtmpl '{{ host }}'
+    sync -d a
+    begin logs/app.log half
+    agent /config/app --install "$T/etc" --exclude /logs/app.log
+    installs conf v1
+    mkdir single
+    in_background quorumctl --server "unix:$T/1/sock" watch --name web2 --install "$T/single/one" /config/app/one.qtmpl 7>&-
+    wait_for 20 prints web2 cat single/one
 }

@@ -52,6 +52,24 @@ has_acl() { matches "$(stat -c %u:%g "$1") $(getfacl -acnpE "$1" | sed -E 's/^(.
     prints 'Nothing differs.' put
 }
 
+@test "put opens no existing name without --modes, by its mode, its owner or its group" {
+    install -m 600 -o 33 -g 33 /dev/null "$APP/password"
+    install -m 640 -g 33 /dev/null "$APP/group"
+    install -m 644 /dev/null "$APP/public"
+    install -d -m 700 "$APP/dir"
+    mkdir "$T/new/dir"
+    echo new | tee "$T/new/"{password,group,public}
+    chmod 640 "$T/new/group"
+    chown 34:34 "$T/new/"{group,public}
+    fails 0 '*dir: it stays closed*group: it stays closed, with the owner 0:33*password: it stays closed*--modes*' put
+    prints '600 33:33 600 0:33 644 34:34 700 0:0 ' stat --printf '%a %u:%g ' "$APP"/{password,group,public,dir}
+    prints new cat "$APP/password"
+    q put "$T/new/password" /app/password
+    not as 34 cat "$APP/password"
+    q put -r --modes "$T/new" /app
+    prints '644 0:0 640 34:34 755 0:0 ' stat --printf '%a %u:%g ' "$APP"/{password,group,dir}
+}
+
 @test "put copies a local ACL, and obeys a default ACL as cp does" {
     setfacl -d -m u:33:rwx,g::-,o::- "$APP"
     mkdir "$T/new/sub"
@@ -116,7 +134,7 @@ has_acl() { matches "$(stat -c %u:%g "$1") $(getfacl -acnpE "$1" | sed -E 's/^(.
     install -m 640 -o 1001 -g 1001 /dev/null "$T/new/team/conf"
     prints '*stranger *narrower mode without the group 3000*' q_as 1001,2000 put -r "$T/new" /app
     prints '640 2000 600 1001 640 2000 ' stat --printf '%a %g ' "$APP"/{member,stranger,team/conf}
-    prints '*Nothing else differs.' q_as 1001,2000 put -r "$T/new" /app
+    prints 'Nothing differs.' q_as 1001,2000 put -r "$T/new" /app
     setfacl -m u:33:r "$APP/member"
     before=$(applied 1)
     rm "$APP/member"

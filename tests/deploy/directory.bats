@@ -89,7 +89,7 @@ have_modes()
     chmod 600 "$T/new/mode"
     setfacl -m u:1500:- "$T/new/acl"
     echo next | tee "$T/new/"*
-    q put -r "$T/new" /config/app
+    q put -r --modes "$T/new" /config/app
     fails 0 '*acl: it stays*group: it stays*mode: it stays*owner: it stays*' q deploy --no-hosts --at "$open" /config/app
     for name in mode owner group acl; do
         prints x q get "/config/app/$name"

@@ -63,6 +63,14 @@ secret() { echo sesame | install -D -m 644 /dev/stdin "$1"; }
     fails 1 '*git ignores whole.local/.gitignore;*' send --exclude .env
 }
 
+@test "an ignored name may look like a pattern for a tracked one, or begin with a colon" {
+    clone "$T/new" 'con\?' ':x'
+    git add .
+    secret 'con?'
+    secret :x
+    fails 1 '*git ignores :x and 1 more file;*' send
+}
+
 @test "a source that is ignored as a whole passes, but not one that only has ignored files" {
     clone "$T/clone" build/ .env
     secret build/app/.env
@@ -92,13 +100,14 @@ secret() { echo sesame | install -D -m 644 /dev/stdin "$1"; }
 @test "a deploy fails with git, and the variables of a hook lead git nowhere else" {
     git init -q "$T/other"
     clone "$T/new" .env
-    fails 1 '*cannot run git*--no-git*' with PATH=/none
+    fails 1 '*cannot run git*' with PATH=/none
+    [[ $output != *--no-git* ]]
     secret .env
     cp .env "$T/other"
     git -C "$T/other" add .env
     fails 1 '*git ignores .env;*' with GIT_DIR="$T/other/.git" GIT_INDEX_FILE="$T/other/.git/index"
     echo damaged >.git/index
-    fails 1 '*cannot tell which files git ignores: *index*--no-git*' send
+    fails 1 '*cannot tell which files git ignores: *index*git status*' send
     send --no-git
     rm -r .git
     with PATH=/none

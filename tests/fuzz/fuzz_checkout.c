@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fuzzes what chooses the files of a deploy. The first line is a pattern, and a line of .gitmodules; the rest is a path.
+ * Fuzzes what chooses the files of a deploy. The first line is a pattern, a line of .gitmodules, and a record of git ls-files;
+ * the rest is a path.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
 #include "fs/ctl/core/subtree.h"
+#include "fs/ctl/put/git.h"
 #include "fs/ctl/put/submodule.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -26,6 +28,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(subtree_patterns_cover((const char *[]){"/**", NULL}, path, /* is_dir */ false));
     CHECK(!submodule_line_names(line, path + 1) ||
           strlen(line) >= strlen("path=") + strlen(path + 1));
+    const char *name = NULL;
+    struct git_entry entry;
+    CHECK(!git_parse_entry(line, &name, &entry) || (name[-1] == '\t' && name[0] != '\0'));
     free(line);
     return 0;
 }

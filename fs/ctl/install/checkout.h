@@ -9,10 +9,18 @@
  *
  * A copy of the past has the same kinds of nodes as a copy of the present. A subdirectory with a history of its own comes
  * from that history. Ephemeral nodes and subdirectories without a history are copied as they are now.
+ *
+ * A mount publishes a slow `generate > conf` in parts, and marks each with Attr.stays_open. A service must not load such a
+ * half, and a copy without that file is not the version either. So there is no copy until the writer has closed the file.
+ * Only an open file that has no effect on the host is left out.
  */
 #pragma once
 
-#include "fs/ctl/install/whole_files.h"
+#include "fs/ctl/install/fetch.h"
+
+#define CHECKOUT_OPEN_FILE_TEXT                                                                \
+    "a file is still being written, so this host changes nothing until the writer closes it; " \
+    "if the writer has died, deploy or write the file again"
 
 /* The caller sets the fields up to is_pinned, and zeroes the rest. */
 struct checkout {
@@ -20,12 +28,12 @@ struct checkout {
     const char *file_name; /* the name of the copy if the node is no directory */
     const char *const
         *excludes; /* NULL, or patterns of names that are copied, but do not count in `stamp` */
-    bool has_new_times;     /* the files get the present time instead of that of their nodes */
-    bool saves_space;       /* keep no data for the next copy */
-    bool omits_secrets;     /* leave out each .qsecrets */
-    bool deletes;           /* see host_rules */
-    size_t nodes_max;       /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
-    uint64_t bytes_max;     /* limit on the total data size; 0 means no limit */
+    const char *template_name; /* see host_rules; may be NULL */
+    bool has_new_times;        /* the files get the present time instead of that of their nodes */
+    bool saves_space;          /* keep no data for the next copy */
+    bool omits_secrets;        /* leave out each .qsecrets */
+    size_t nodes_max;          /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
+    uint64_t bytes_max;        /* limit on the total data size; 0 means no limit */
     uint64_t known_listing; /* the `listing` of a state of which the caller needs no copy, or 0 */
     /* The copy must not be newer than the given zxid, even if a subdirectory's own history has dropped that state. */
     bool is_pinned;
@@ -37,13 +45,11 @@ struct checkout {
     uint64_t listing;
     bool is_known; /* the state has known_listing, so nothing was written */
     struct fetch fetch;
-    struct whole_files whole;
-    bool has_open_file; /* the copy has an earlier version of a file, or leaves it out */
-    uint64_t stamp;     /* a hash of the inode numbers, versions and times of all nodes */
-    int local_errno;    /* the cause of ERR_IO */
-    size_t nodes;       /* number of nodes so far */
-    uint64_t bytes;     /* their data */
-    bool has_lost_acl;  /* an ACL could not be stored; a warning was printed on stderr */
+    uint64_t stamp;    /* a hash of the inode numbers, versions and times of all nodes */
+    int local_errno;   /* the cause of ERR_IO */
+    size_t nodes;      /* number of nodes so far */
+    uint64_t bytes;    /* their data */
+    bool has_lost_acl; /* an ACL could not be stored; a warning was printed on stderr */
 };
 
 /* Copies the node at `path`, a C string, as it was after the log entry `zxid`. If zxid is 0, copies the current state.
@@ -52,7 +58,7 @@ struct checkout {
  * Fails with:
  *   ERR_NO_NODE      if there is no such node;
  *   ERR_BAD_VERSION  if the current state changed during the copy (try again);
- *   ERR_BUSY         if a file is open, and its earlier version is not on this host (whole_files.h);
+ *   ERR_BUSY         if a file is still being written;
  *   ERR_IO           if a local file could not be written (the error is printed on stderr);
  *   ERR_INVALID      if the node is a device, a FIFO or a socket;
  *   ERR_TOO_BIG      if a limit is exceeded;

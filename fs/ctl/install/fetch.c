@@ -60,27 +60,9 @@ void fetch_begin(struct fetch *fetch, struct workdir *workdir)
     }
 }
 
-bool fetch_has_data(struct workdir *workdir)
-{
-    char dir[PATH_MAX];
-
-    return workdir_path(workdir, DATA_NAME, dir) && access(dir, F_OK) == 0;
-}
-
 static enum err note_needed(struct fetch *fetch, const char *name)
 {
     return omap_put(fetch->needed, files_name(name), strlen(files_name(name)), "", 0);
-}
-
-void fetch_keep(struct fetch *fetch, const struct subtree_node *node)
-{
-    char name[PATH_MAX];
-
-    for (size_t i = 0;
-         fetch->needed != NULL && i < count_chunks(node) && name_chunk(fetch, &node->attr, i, name);
-         i++) {
-        (void)note_needed(fetch, name);
-    }
 }
 
 static bool find_missing(void *arg)

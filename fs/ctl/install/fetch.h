@@ -17,12 +17,6 @@ struct fetch {
 /* All functions but fetch_missing block. */
 void fetch_begin(struct fetch *fetch, struct workdir *workdir);
 
-/* True if an earlier copy has kept its data. */
-bool fetch_has_data(struct workdir *workdir);
-
-/* Makes fetch_end keep the data of this version, although the copy has not used it. */
-void fetch_keep(struct fetch *fetch, const struct subtree_node *node);
-
 /* Downloads the data of the subtree that is not kept yet, except for open files. Leaves the errors of single nodes to the caller. */
 enum err fetch_missing(struct fetch *fetch, struct subtree *subtree);
 

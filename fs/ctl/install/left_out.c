@@ -37,6 +37,16 @@ bool left_out_by_excludes(const char *const *excludes, const char *path, bool is
            subtree_patterns_cover(excludes, parent, /* is_dir */ true);
 }
 
+bool left_out_beside_template(const char *template_name, const char *path)
+{
+    const char *name = path + 1;
+    size_t result_len = strlen(template_name) - strlen(TEMPLATE_SUFFIX);
+    bool is_result = strlen(name) == result_len && strncmp(name, template_name, result_len) == 0;
+
+    return !is_result && strcmp(name, template_name) != 0 && strcmp(name, VALUES_NAME) != 0 &&
+           strcmp(name, SECRETS_NAME) != 0;
+}
+
 bool left_out_has(const char *const *excludes, const char *path, bool is_dir)
 {
     return subtree_patterns_cover(left_out_of_copies, path, is_dir) ||

@@ -14,5 +14,8 @@ extern const char *const left_out_of_copies[];
  * watched directory, and begins with a slash. */
 bool left_out_by_excludes(const char *const *excludes, const char *path, bool is_dir);
 
-/* True if the name is left out in one of these two ways. */
+/* True if an agent whose `path` names this template has no use for the name. */
+bool left_out_beside_template(const char *template_name, const char *path);
+
+/* True if left_out_of_copies or `exclude` covers the name. */
 bool left_out_has(const char *const *excludes, const char *path, bool is_dir);

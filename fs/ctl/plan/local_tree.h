@@ -15,14 +15,14 @@ struct local_extra {
     const char *option;            /* that has given it, for warnings */
 };
 
-/* The caller sets subtree.top to the local path, may set subtree.excludes, skips_version_control, key_file
+/* The caller sets subtree.top to the local path, may set subtree.excludes, left_out, key_file
  * and `extra`, and zeroes the rest. */
 struct local_tree {
     /* Each name is a node of its own, with an ino that no node of the tree has. A file SUBTREE_DATA_NAME is the data of
      * its directory. */
     struct subtree subtree;
-    bool skips_version_control; /* leave out .git and its like */
-    const char *key_file;       /* leave out files with its content, and warn of them */
+    const char *const *left_out; /* further patterns like subtree.excludes, or NULL */
+    const char *key_file;        /* leave out files with its content, and warn of them */
     size_t key_bytes;
     struct local_extra extra;
     /* subtree.top; for a directory, with its links resolved when local_tree_read began */
@@ -39,6 +39,10 @@ void local_tree_done(struct local_tree *local);
  * read or has changed since local_tree_read. */
 enum err local_tree_chunk(struct local_tree *local, const struct subtree_node *node,
                           uint32_t number, struct buffer *out);
+
+/* The same for the first bytes. */
+enum err local_tree_head(struct local_tree *local, const struct subtree_node *node,
+                         size_t bytes_max, struct buffer *out);
 
 /* The same for all of a node's data. */
 enum err local_tree_data(struct local_tree *local, const struct subtree_node *node,

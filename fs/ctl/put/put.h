@@ -13,17 +13,17 @@ struct put_options {
     const char *const *excludes; /* as subtree.excludes */
     bool deletes;                /* remove what `local` lacks */
     bool keeps_owners; /* nodes keep their owners, and new ones get those of their directory */
-    /* Leave out the directories of version control systems, and change no directory with its own history setting, because a
-     * pin would not hold that change back. Choose the modes and warn as put_modes.h says. */
+    /* Leave out what agents leave out (left_out.h), refuse placeholders (put_clone.h), and change no directory with its own
+     * history setting, because a pin would not hold that change back. */
     bool is_deploy;
     bool allows_empty; /* a deploy may empty a submodule that is not checked out */
-    bool copies_modes; /* a deploy may open existing names further */
+    bool copies_modes; /* the copy may open existing names further */
     /* May be NULL, and may be filled later: the version of an unfinished deploy, before its rollback. Its names count as existing. */
     const struct subtree *unfinished;
-    bool asks_git; /* refuse the files that git ignores, unless a pattern covers them */
-    const char *const *publics;         /* such patterns, beside `privates` */
-    const char *const *privates;        /* see put_modes.privates */
-    const struct buffer *secrets;       /* if not NULL, the content of .qsecrets at the top */
+    bool asks_git;                /* compare the source with its clone; see put_clone.h */
+    const char *const *publics;   /* the ignored files that may be deployed, beside `privates` */
+    const char *const *privates;  /* see put_modes.privates */
+    const struct buffer *secrets; /* if not NULL, the content of .qsecrets at the top */
     const struct buffer *given_secrets; /* see local_extra.original */
     plan_review *review; /* may be NULL; called after each plan, also if it is not sent */
     plan_guard *guard;   /* may be NULL; called after each read of the current state */
@@ -50,7 +50,7 @@ enum err put_send(struct put *put, const struct plan_options *options, Wire__Che
 /* Only compares, with the state that ctl->path had at `base_zxid`, or with the current one if that is 0. */
 enum err put_compare(struct put *put, uint64_t base_zxid);
 
-/* Prints the warnings of a deploy about the last comparison, on stderr. */
+/* Prints the warnings about the last comparison, on stderr. */
 void put_warn(const struct put *put);
 
 /* Returns the differences that put_send has found. */
