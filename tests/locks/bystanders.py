@@ -59,7 +59,8 @@ class Php:
         wait_for_file(f'{T}/php-{name}')
 
     def serves(self, _):
-        return b'served' in self.request('').makefile('rb').read()
+        with self.request('') as client:  # The worker is busy until the close.
+            return b'served' in client.makefile('rb').read()
 
 
 class Postfix:
@@ -191,7 +192,7 @@ def servers_survive(world):
             program.hold(name)
         host.link.delay(0.3)
         mail.hold(name)
-        wait_until(lambda: f'/{name}.box'.encode() in world.replicas[0].ctl('locks', '-r', '/'), 'the delivery has its lock')
+        wait_until(lambda: b'fcntl' in world.replicas[0].ctl('locks', '-r', '/').partition(f'{name}.box'.encode())[2], 'the delivery has its lock')
         host.link.stall()
         trouble(world, host)
         for program in programs:

@@ -119,7 +119,7 @@ def guarded_and_running(host):
     pidfd, owners = os.pidfd_open(host.holder.pid), set()
     for number in guarding_pipes(host):
         if (copy := LIBC.syscall(SYS_PIDFD_GETFD, pidfd, number, 0)) >= 0:
-            owners.add(fcntl.fcntl(copy, fcntl.F_GETOWN))
+            owners.add(LIBC.fcntl(copy, fcntl.F_GETOWN))  # Python takes the negative id of a group for an error.
             os.close(copy)
     os.close(pidfd)
     return sum(owner != 0 and error_of(os.kill, owner, 0) == 0 for owner in owners)
