@@ -241,6 +241,34 @@ servers_have_lost_nothing()
     at web1 'grep -x "lost_sessions 1" /mnt/q/.quorumfs/status'
 }
 
+@test "a daemon with a locked pid file and a plain unit survives a cut of three minutes, and starts again after a loss of power" {
+    begin host1 host2 web1
+    printf '%s\n' '[Unit]' After=remote-fs.target '[Service]' 'ExecStart=/usr/local/bin/daemon.py /mnt/q/daemon.pid /mnt/q/log' \
+        '[Install]' WantedBy=multi-user.target |
+        at web1 'cat >/etc/systemd/system/daemon.service; systemctl enable --now daemon; sync -f /'
+    await has_count web1 'daemon wrote' 10
+    pid=$(at web1 'systemctl show --value -p MainPID daemon')
+    cut_off web1
+    trouble_lasts 180
+    at host1 'quorumctl locks /daemon.pid | grep lapsed'
+    reconnect web1
+    await has_count web1 'daemon wrote' $(($(count_of web1 'daemon wrote') + 10))
+    prints "$pid" at web1 'systemctl show --value -p MainPID daemon'
+    at web1 'grep job_resumed <(journalctl -u quorumfs@q); grep -x "lost_sessions 0" /mnt/q/.quorumfs/status'
+    last=$(accepted web1 daemon | tail -n 1)
+    await is_stored quorumfs log "$last"
+    cmp <(stored quorumfs log | head -n "$last") <(seq "$last")
+
+    cut_power web1
+    began=$SECONDS
+    boot web1
+    await has_count web1 'daemon has' 2
+    note "the daemon had its lock again $((SECONDS - began)) s after the loss of power"
+    prints 2 count_of web1 'daemon has its'
+    at web1 'systemctl is-active daemon'
+    prints 0 count_of web1 'daemon failed'
+}
+
 @test "a shutdown in an outage takes under a minute, although a service saves its state in the tree" {
     begin host1 host2 web1
     start web1 saver 'exec saver.sh far /mnt/q 1'
