@@ -30,6 +30,7 @@ consensus     faults       make soak-faults
 consensus     bits         BITS=200 SEED=$(date +%s) ONLY=cluster/bad_ make cluster-tests
 mount         promises     make soak-promises SECONDS=900
 mount         data         PROMISE_SECONDS=600 SUBJECTS=data timeout 3600 make one FILE=tests/promises/promises.bats WORD=README
+mount         holders      PROMISE_SECONDS=1800 SUBJECTS=holders timeout 3600 make one FILE=tests/promises/promises.bats WORD=README
 mount         open-files   PUBLISH_AFTER=3 make soak-promises SECONDS=900
 mount         stalls       SOAK= make soak-stalls && STALLS=$(date +%s) make soak-promises SECONDS=300
 mount         sanitizers   export SOAK= SAN=address,undefined && make mount-tests && make soak-promises SECONDS=120

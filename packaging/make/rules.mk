@@ -139,10 +139,15 @@ $(BUILD)/tests/fleet/fleet: $(call objects,$(SOURCES_fleet:%=planted/%)) $(LIBS_
 
 # The planted objects replace those of the archives.
 SOURCES_forgetful := fs/client/call.c fs/mount/locks/fence.c fs/mount/nodes/name_cache.c tests/promises/forgetful_mount.c
-WRAPS_forgetful := -Wl,--wrap=process_is_killed,--wrap=opened_request
-$(FORGETFUL_MOUNT): $(call objects,$(SOURCES_forgetful:%=planted/%) fs/mount/main.c) \
+WRAPS_forgetful := -Wl,--wrap=process_is_killed,--wrap=opened_request,--wrap=doubt_covers
+$(BUILD)/tests/promises/forgetful_mount: $(call objects,$(SOURCES_forgetful:%=planted/%) fs/mount/main.c) \
 	$(BUILD)/version.o $(LIB_mount) $(LIB_fsclient) $(LIB_net) $(LIB_common)
 	$(call link,$(LIBS_fuse) $(LIBS_fs) $(LIBS_common),$(WRAPS_forgetful))
+
+SOURCES_forgetful_replica := server/tree/locks/lock.c server/tree/locks/lock_lapsed.c tests/promises/forgetful_replica.c
+$(BUILD)/tests/promises/forgetful_replica: $(call objects,$(SOURCES_forgetful_replica:%=planted/%) server/host/main.c) \
+	$(BUILD)/version.o $(LIB_server) $(LIB_net) $(LIB_common)
+	$(call link,$(LIBS_server) $(LIBS_common))
 
 wrapped_calls = $$(sed -n 's/^WRAP.\([a-z0-9_]*\),.*/-Wl,--wrap=\1/p' tests/jobs/calls.c)
 $(BUILD)/tests/jobs/jobs: $(call objects,$(SOURCES_jobs:%=planted/%)) $(LIB_common)

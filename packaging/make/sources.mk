@@ -33,7 +33,7 @@ MAINS := server/host/main.c fs/mount/main.c fs/ctl/main.c
 # quorumd comes last, so that the others are built even if its RocksDB is refused.
 PROGRAMS := $(addprefix $(BUILD)/bin/,quorumfs quorumctl quorumd)
 SIM := $(BUILD)/tests/sim/sim $(BUILD)/tests/fleet/fleet $(BUILD)/tests/jobs/jobs
-FORGETFUL_MOUNT := $(BUILD)/tests/promises/forgetful_mount
+FORGETFUL := $(addprefix $(BUILD)/tests/promises/forgetful_,mount replica)
 STALLS_LIBRARY := $(BUILD)/tests/stalls/stalls.so
 TESTS := $(patsubst %.c,$(BUILD)/%,$(SOURCES_tests))
 SIMTESTS := $(patsubst %.c,$(BUILD)/%,$(SOURCES_simtests))

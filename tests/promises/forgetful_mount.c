@@ -11,6 +11,7 @@
 #include "common/base/plant.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/kernel/opened.h"
+#include "fs/mount/locks/doubt.h"
 
 enum plant planted;
 
@@ -24,6 +25,13 @@ __typeof__(process_is_killed) real_is_killed __asm__("__real_process_is_killed")
 __typeof__(process_is_killed) planted_is_killed __asm__("__wrap_process_is_killed");
 __typeof__(opened_request) real_request __asm__("__real_opened_request");
 __typeof__(opened_request) planted_request __asm__("__wrap_opened_request");
+__typeof__(doubt_covers) real_covers __asm__("__real_doubt_covers");
+__typeof__(doubt_covers) planted_covers __asm__("__wrap_doubt_covers");
+
+bool planted_covers(const struct mount *mount, const struct handle *handle)
+{
+    return !is_chosen("no-doubt") && real_covers(mount, handle);
+}
 
 bool planted_is_killed(pid_t tid)
 {

@@ -21,7 +21,7 @@ keeps_promises()
     write_configs 3
     chmod 755 "$T"
     # The test unmounts these itself, unless it is killed.
-    MOUNTS+=(near far container user cut kept arrivals hasty mirrored crashing first second blind healthy w{0..3})
+    MOUNTS+=(near far container user cut kept arrivals holders hasty mirrored crashing first second blind healthy w{0..3})
     # Mounts send signals, so the test has a pid namespace of its own. The inner shell collects its orphans.
     # shellcheck disable=SC2016,SC2086 # to be expanded by that shell; words are wanted
     T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../lib unshare --pid --fork --mount-proc --kill-child sh -c '"$@"; exit' sh \
@@ -34,11 +34,12 @@ play()
     sed 's/^/# /' "$T/result" >&3
 }
 
-# finds_plant NAME TEXT: with this bug of forgetful_mount.c in all mounts, the run fails, and says TEXT.
+# finds_plant NAME TEXT: with this bug of forgetful_mount.c or forgetful_replica.c, the run fails, and says TEXT.
 finds_plant()
 {
     mkdir "$T/bin"
-    ln -s "$QUORUMFS_BIN"/quorum{d,ctl} "$T/bin"
+    ln -s "$QUORUMFS_BIN"/quorumctl "$T/bin"
+    ln -s "$QUORUMFS_TESTS/promises/forgetful_replica" "$T/bin/quorumd"
     ln -s "$QUORUMFS_TESTS/promises/forgetful_mount" "$T/bin/quorumfs"
     PLANT=$1 QUORUMFS_BIN=$T/bin keeps_promises && return 1
     grep "$2" "$T/result" || { cat "$T/result" && false; }
@@ -101,6 +102,26 @@ finds_plant()
 # bats test_tags=large
 @test "a mount that repeats a change of a name after a crash breaks them" {
     SUBJECTS=arrivals ARRIVAL_TROUBLES=crash_mount PROMISE_SECONDS=1 finds_plant resent-name 'has run twice'
+}
+
+# bats test_tags=large
+@test "SQLite and other holders go on after an outage or a cut, and do nothing beside a rival" {
+    SUBJECTS=holders PROMISE_SECONDS=1 play
+}
+
+# bats test_tags=large
+@test "a mount whose holders do not wait for the lease breaks them" {
+    SUBJECTS=holders PROMISE_SECONDS=120 finds_plant no-doubt 'has used its file beside a rival'
+}
+
+# bats test_tags=large
+@test "a replica that lets a session return without one of its locks breaks them" {
+    SUBJECTS=holders PROMISE_SECONDS=1 finds_plant lapsed-returns 'beside a rival\|has outlived one of its locks'
+}
+
+# bats test_tags=large
+@test "a replica that refuses a try for a lapsed lock breaks them" {
+    SUBJECTS=holders PROMISE_SECONDS=1 finds_plant lapsed-blocks 'has not got the lock of a silent host'
 }
 
 # bats test_tags=large

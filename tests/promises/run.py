@@ -7,7 +7,7 @@ The test runs in rounds. Each round has a new directory, and three phases:
 2. The troubles end, all hosts pass a barrier, and each program checks the result of its work.
 3. Scenes run, one at a time. A scene is a trouble so severe that the manual allows errors, such as an outage.
 
-A subject is a file that is named in SUBJECTS, or data.py, which takes minutes and so runs only by name. It may define:
+A subject is a file that is named in SUBJECTS, or data.py or holders.py, which take minutes and so run only by name. It may define:
 
     prepare(directory)        fills the subject's directory, through the host `near`
     subclasses of Program     see program.py
