@@ -152,15 +152,15 @@ zk.create("/secured/kafka", b"k", acl=[make_acl("sasl", "kafka", all=True), READ
 }
 
 @test "a path that is too long is left out, and all other nodes are imported" {
-    at_source 'longest = "/long/" + "é" * 2045
+    at_source 'longest = "/long" + ("/" + "é" * 2047) * 3 + "/" + "é" * 2046 + "x"
 for path in longest, longest + "/below", "/long/z":
     zk.create(path, b"x", makepath=True)'
     run -1 ctl 1 --json import "zk://$ZOOKEEPER/long"
     says "/below: left out: name or path too long (NAME_TOO_LONG)"
-    says '"nodes": 3' '"left_out": 1'
+    says '"nodes": 6' '"left_out": 1'
     # A longer target path leaves less room for the imported paths.
     run -1 ctl 1 --json import --files "$BATS_FILE_TMPDIR/zookeeper/data" /long /deeper/long
-    says '"nodes": 2' '"left_out": 1'
+    says '"nodes": 5' '"left_out": 1'
 }
 
 is_special()

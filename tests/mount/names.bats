@@ -135,22 +135,22 @@ PYTHON
 }
 
 # bats test_tags=large
-@test "no path above 4,096 bytes is created, and a deeper tree can still be read and removed" {
+@test "no path above 16,384 bytes is created, and a deeper tree can still be read and removed" {
     python <<'PYTHON'
 os.chdir(A)
 write('f', b'text')
-for _ in range(20):
+for _ in range(81):
     os.mkdir('d' * 199)
     os.chdir('d' * 199)
-write('n' * 95, b'deep')
+write('n' * 183, b'deep')
 for make in os.mkdir, os.mkfifo, lambda name: os.link(f'{A}/f', name), lambda name: os.rename(f'{A}/f', name):
-    assert error_of(make, 'n' * 96) == errno.ENAMETOOLONG
+    assert error_of(make, 'n' * 184) == errno.ENAMETOOLONG
 PYTHON
     ctl 1 du /
     mkdir "$A/more"
     mv "$A"/ddd* "$A/more"
     sync "$B"
-    prints deep find "$B/more" -type f -execdir mv {} other_name_"$(name_of 90 n)" \; -execdir sh -c 'cat other*' \;
+    prints deep find "$B/more" -type f -execdir mv {} other_name_"$(name_of 180 n)" \; -execdir sh -c 'cat other*' \;
     rm -r "$B/more"
     sync "$A"
     lists "$A" f

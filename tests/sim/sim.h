@@ -17,6 +17,7 @@
  *     sim_scene.c                           slow disks and links, with checks of progress
  *     sim_scene_sessions.c, sim_zk_client.c scenes with ZooKeeper sessions
  *     sim_scene_move.c                      the scene of a move from ZooKeeper
+ *     sim_scene_lapse.c                     the scene of a lapsed session
  *     sim_scene_leaders.c                   scenes of a change of leader
  *     sim_scene_space.c                     scenes of small and full disks
  *     sim_scene_bits.c, sim_bits.c          scenes of bad bits; bad rows and scrubs
@@ -120,6 +121,8 @@ struct sim_scene {
     uint64_t doomed_session; /* the session of client 0, if that client is not healthy */
     unsigned step;           /* how far the script has come */
     uint64_t step_us;        /* since when */
+    bool has_lapses;         /* mounts ask to lapse, as they do outside scenes */
+    bool shares_locks;       /* clients ask only for shared flocks */
     bool may_refuse;         /* writes may be refused for lack of space */
     bool may_fill;           /* a disk may get full */
     uint64_t refusals;
@@ -206,6 +209,7 @@ void sim_scene_cut_off(struct sim *sim, struct sim_node *node);
 #define SIM_SESSION_SCRIPTS 7u
 extern const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS]; /* sim_scene_sessions.c */
 extern const struct sim_script sim_move_script;                          /* sim_scene_move.c */
+extern const struct sim_script sim_lapse_script;                         /* sim_scene_lapse.c */
 void sim_move_send(struct sim_client *client, const struct sim_write *write);
 #define SIM_SPACE_SCRIPTS 8u
 extern const struct sim_script sim_space_scripts[SIM_SPACE_SCRIPTS]; /* sim_scene_space.c */

@@ -408,6 +408,8 @@ static void begin_write(struct sim_client *client)
         if (!is_under_way(client, SIM_WRITE_SETUP)) {
             begin(client, SIM_WRITE_SETUP, client->setup);
         }
+    } else if (client->sim->scene.has_lapses && dice >= 45) {
+        sim_lock_begin(client); /* A session with an ephemeral node cannot lapse. */
     } else if (dice < 30) {
         if (!is_under_way(client, SIM_WRITE_SET)) {
             begin(client, SIM_WRITE_SET, ++client->values);

@@ -84,10 +84,13 @@ void sim_lock_begin(struct sim_client *client)
     enum sim_lock_kind kind = (enum sim_lock_kind)sim_random(sim, SIM_LOCK_KINDS);
     struct sim_lock *lock = &client->lock[kind];
     struct sim_write write = {.space = space_of(kind)};
+    if (sim->scene.shares_locks && lock->state == SIM_LOCK_NONE && kind == SIM_LOCK_SLOTS) {
+        return;
+    }
     switch (lock->state) {
     case SIM_LOCK_NONE:
         write.kind = SIM_WRITE_TAKE;
-        write.type = kind == SIM_LOCK_FLOCK && sim_random(sim, 3) == 0
+        write.type = kind == SIM_LOCK_FLOCK && (sim->scene.shares_locks || sim_random(sim, 3) == 0)
                          ? WIRE__LOCK_TYPE__LOCK_TYPE_READ
                          : WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
         write.value = kind == SIM_LOCK_FLOCK ? UINT64_MAX : 1 + sim_random(sim, SLOTS_MAX);

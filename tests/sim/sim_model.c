@@ -25,7 +25,6 @@
 #include "server/clients/session.h"
 #include "tests/sim/sim.h"
 
-#define ROUNDING_US  2000u /* clocks of replicas count whole milliseconds */
 #define NAME_MAX_SIM 64u
 
 /* The result of an entry. */
@@ -109,12 +108,6 @@ void sim_model_free(struct sim_model *model)
 
 /* ---- sessions ---- */
 
-uint64_t sim_model_closed_us(const struct sim *sim, uint64_t session)
-{
-    const struct model_session *found = sim_sessions_find(&sim->model->sessions, session);
-    return found != NULL ? found->closed_us : UINT64_MAX;
-}
-
 static void make_zookeeper_nodes(struct sim_model *model)
 {
     if (model->zookeeper_nodes == 0) {
@@ -130,19 +123,6 @@ static enum err session_open(struct sim_model *model, uint64_t index, const Wire
         make_zookeeper_nodes(model);
     }
     return err;
-}
-
-/* Checks that the session did not expire before its client's lease ended (check 4 above). A client that closed or
- * forgot its session is exempt. */
-static void check_lease(struct sim *sim, uint64_t session)
-{
-    for (size_t i = 0; i < SIM_CLIENTS; i++) {
-        const struct sim_client *client = &sim->client[i];
-        if (client->session == session && !client->closing && client->lease_us != 0 &&
-            sim->now_us + ROUNDING_US < client->lease_us + sim->rates.session_ms * 1000u) {
-            sim_failed(sim, "a session expired too early", session, client->lease_us);
-        }
-    }
 }
 
 /* Removes the parts of one upload, or of all the session's uploads if `upload` is 0. */
@@ -175,25 +155,44 @@ static void nodes_drop(struct sim_model *model, uint64_t session)
     }
 }
 
-static enum err session_close(struct sim *sim, uint64_t index, const Wire__SessionCloseOp *op)
+static void session_end(struct sim *sim, uint64_t index, uint64_t id, bool by_client)
 {
     struct sim_model *model = sim->model;
-    struct model_session *session = sim_sessions_living(&model->sessions, op->session);
+    struct model_session *session = sim_sessions_living(&model->sessions, id);
+    sim_lease_check_end(sim, id);
+    session->closed_us = sim->now_us;
+    session->closed_ns = model->sessions.now_ns;
+    session->has_answers = !by_client;
+    sim_sessions_drop_outdated(&model->sessions);
+    parts_drop(model, id, 0);
+    sim_locks_drop(model->locks, index, id);
+    nodes_drop(model, id);
+}
+
+static enum err session_close(struct sim *sim, uint64_t index, const Wire__SessionCloseOp *op)
+{
+    struct model_session *session = sim_sessions_living(&sim->model->sessions, op->session);
     if (session == NULL) {
         return ERR_SESSION_EXPIRED;
     }
     if (session->epoch != op->epoch) {
         return ERR_SESSION_MOVED;
     }
-    check_lease(sim, op->session);
-    session->closed_us = sim->now_us;
-    session->closed_ns = model->sessions.now_ns;
-    session->has_answers = !op->by_client;
-    sim_sessions_drop_outdated(&model->sessions);
-    parts_drop(model, session->id, 0);
-    sim_locks_drop(model->locks, index, session->id);
-    nodes_drop(model, session->id);
+    if (!op->may_lapse || !sim_lapse_begin(sim, session)) {
+        session_end(sim, index, op->session, op->by_client);
+    }
     return ERR_OK;
+}
+
+static enum err lock(struct sim *sim, uint64_t index, const Wire__Command *command,
+                     bool *out_queued)
+{
+    uint64_t rival = 0;
+    while ((rival = sim_locks_lapsed_rival(sim, command->session, command->op->lock)) != 0) {
+        session_end(sim, index, rival, /* by_client */ false);
+    }
+    return sim_locks_apply(sim->model->locks, index, command->session, command->op->lock,
+                           out_queued);
 }
 
 /* ---- nodes ---- */
@@ -496,7 +495,7 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
     case WIRE__OP__BODY_KEY:
         return sim_keys_change(model->keys, index, op->key);
     case WIRE__OP__BODY_LOCK:
-        return sim_locks_apply(model->locks, index, command->session, op->lock, &outcome->queued);
+        return lock(sim, index, command, &outcome->queued);
     case WIRE__OP__BODY_HISTORY:
         model->has_history = true;
         return ERR_OK;
@@ -557,7 +556,7 @@ static enum err apply_once(struct sim *sim, uint64_t index, const Wire__Command 
     if (session == NULL) {
         return ERR_SESSION_EXPIRED;
     }
-    if (session->epoch != command->epoch) {
+    if (session->epoch != command->epoch || session->lapsed_us != 0) {
         return ERR_SESSION_MOVED;
     }
     if (command->sequence < command->answered_below) {
@@ -749,6 +748,7 @@ void sim_model_check_step(struct sim_node *node)
         sim_failed(node->sim, "the tree has other nodes", tree_node_count(tree), count);
     }
     sim_locks_check(node, model->locks);
+    sim_sessions_check_lapsed(node, &model->sessions);
 }
 
 void sim_model_check_tree(struct sim_node *node)
@@ -776,16 +776,4 @@ void sim_model_check_tree(struct sim_node *node)
             sim_failed(sim, "an answer of an expired session is not kept", node->id, id);
         }
     }
-}
-
-uint64_t sim_model_session(const struct sim *sim, uint64_t after)
-{
-    const struct sim_model *model = sim->model;
-    for (size_t i = 0; i < model->sessions.count; i++) {
-        if (model->sessions.items[i].id > after &&
-            model->sessions.items[i].closed_us == UINT64_MAX) {
-            return model->sessions.items[i].id;
-        }
-    }
-    return 0;
 }

@@ -59,7 +59,9 @@ const struct omap *sim_model_nodes(const struct sim *sim);
 const struct sim_locks *sim_model_locks(const struct sim *sim);
 /* Makes the comparisons that are possible after each entry. The replica must have applied every entry of the model. */
 void sim_model_check_step(struct sim_node *node);
-/* Returns the next live session after `after`, or 0 if there is none. */
+/* Returns the time since which the session is lapsed, or 0. */
+uint64_t sim_model_lapsed_us(const struct sim *sim, uint64_t session);
+/* Returns the next live session that is not lapsed after `after`, or 0 if there is none. */
 uint64_t sim_model_session(const struct sim *sim, uint64_t after);
 
 /* ---- its sessions (sim_model_session.c) ---- */
@@ -68,8 +70,10 @@ struct model_session {
     uint64_t id;
     uint64_t epoch;
     bool is_imported;
-    bool has_answers;  /* it has expired, and they were not dropped since */
-    int64_t closed_ns; /* the date of the entry that has ended it */
+    bool may_lapse;
+    uint64_t lapsed_us; /* 0: it is not lapsed */
+    bool has_answers;   /* it has expired, and they were not dropped since */
+    int64_t closed_ns;  /* the date of the entry that has ended it */
     uint8_t opened_by[16];
     uint8_t nonce[16];
     uint8_t password[PASSWORD_BYTES];
@@ -96,6 +100,14 @@ enum err sim_sessions_open(struct sim_sessions *sessions, uint64_t index,
 enum err sim_sessions_attach(struct sim_sessions *sessions, const Wire__SessionAttachOp *op);
 /* Knows only one import, into an empty tree. */
 void sim_sessions_import(struct sim_sessions *sessions, const Wire__ZxidOp *op);
+
+/* ---- their timeouts (sim_model_lapse.c) ---- */
+
+/* Fails if the session's client still has its lease. A client that closed or forgot its session is exempt. */
+void sim_lease_check_end(struct sim *sim, uint64_t session);
+/* Call at a session's timeout. Returns false if it must end instead. */
+bool sim_lapse_begin(struct sim *sim, struct model_session *session);
+void sim_sessions_check_lapsed(struct sim_node *node, const struct sim_sessions *sessions);
 
 /* ---- its nodes (sim_model_check.c) ---- */
 
@@ -133,6 +145,10 @@ struct sim_locks *sim_locks_new(void);
 void sim_locks_free(struct sim_locks *locks);
 enum err sim_locks_apply(struct sim_locks *locks, uint64_t index, uint64_t session,
                          const Wire__LockOp *op, bool *out_queued);
+/* True if the session has locks or requests, and no waiting request conflicts with them. */
+bool sim_locks_are_unwanted(const struct sim_locks *locks, uint64_t session);
+/* Returns the next lapsed session that must end for this operation, or 0. */
+uint64_t sim_locks_lapsed_rival(const struct sim *sim, uint64_t session, const Wire__LockOp *op);
 /* Drops the locks of a session that ends at `index`. */
 void sim_locks_drop(struct sim_locks *locks, uint64_t index, uint64_t session);
 /* Returns the index of the entry that granted the request `ticket`, or 0 if it was not granted. */

@@ -57,14 +57,18 @@ static bool conflict(const struct model_lock *a, const struct model_lock *b)
            (a->lock.type == LOCK_WRITE || b->lock.type == LOCK_WRITE);
 }
 
-/* True if the lock can be granted now: the current holders leave room for it, and no earlier request waits. */
-static bool fits(const struct sim_locks *locks, const struct model_lock *wanted)
+/* True if the lock can be granted now: the current holders leave room for it, and no earlier request waits. If
+ * `without_lapsed` is not NULL, its lapsed sessions do not count. */
+static bool fits_beside(const struct sim_locks *locks, const struct model_lock *wanted,
+                        const struct sim *without_lapsed)
 {
     uint64_t held = 0;
     uint64_t bearable = wanted->space == LOCK_SLOTS ? wanted->lock.end - 1 : 0;
     for (size_t i = 0; i < locks->count; i++) {
         const struct model_lock *lock = &locks->locks[i];
-        if (!conflict(lock, wanted)) {
+        if (lock->ended != UINT64_MAX || !conflict(lock, wanted) ||
+            (without_lapsed != NULL &&
+             sim_model_lapsed_us(without_lapsed, lock->lock.session) != 0)) {
             continue;
         }
         held += is_held(lock);
@@ -73,6 +77,11 @@ static bool fits(const struct sim_locks *locks, const struct model_lock *wanted)
         }
     }
     return held <= bearable;
+}
+
+static bool fits(const struct sim_locks *locks, const struct model_lock *wanted)
+{
+    return fits_beside(locks, wanted, /* without_lapsed */ NULL);
 }
 
 static void grant(struct model_lock *lock, uint64_t index)
@@ -179,6 +188,49 @@ enum err sim_locks_apply(struct sim_locks *locks, uint64_t index, uint64_t sessi
     }
     CHECK(held == NULL);
     return take(locks, &wanted, op->wait, out_queued);
+}
+
+bool sim_locks_are_unwanted(const struct sim_locks *locks, uint64_t session)
+{
+    bool has_locks = false;
+    for (size_t i = 0; i < locks->count; i++) {
+        const struct model_lock *own = &locks->locks[i];
+        if (own->lock.session != session || own->ended != UINT64_MAX) {
+            continue;
+        }
+        has_locks = true;
+        for (size_t k = 0; k < locks->count; k++) {
+            if (is_waiting(&locks->locks[k]) && conflict(own, &locks->locks[k])) {
+                return false;
+            }
+        }
+    }
+    return has_locks;
+}
+
+/* A semaphore frees the slot of the lowest session first. */
+uint64_t sim_locks_lapsed_rival(const struct sim *sim, uint64_t session, const Wire__LockOp *op)
+{
+    const struct sim_locks *locks = sim_model_locks(sim);
+    const struct model_lock wanted = {
+        .lock = {.type = (enum lock_type)op->type, .session = session, .end = op->end},
+        .space = (enum lock_space)op->space,
+        .ticket = UINT64_MAX,
+    };
+    uint64_t rival = 0;
+    if (op->type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE || fits(locks, &wanted) ||
+        (!op->wait && !fits_beside(locks, &wanted, sim))) {
+        return 0;
+    }
+    for (size_t i = 0; i < locks->count; i++) {
+        const struct model_lock *lock = &locks->locks[i];
+        uint64_t holder = lock->lock.session;
+        if (lock->ended == UINT64_MAX && conflict(lock, &wanted) &&
+            sim_model_lapsed_us(sim, holder) != 0 && (rival == 0 || holder < rival)) {
+            rival = holder;
+        }
+    }
+    return rival;
 }
 
 void sim_locks_drop(struct sim_locks *locks, uint64_t index, uint64_t session)

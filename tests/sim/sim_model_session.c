@@ -79,6 +79,7 @@ enum err sim_sessions_open(struct sim_sessions *sessions, uint64_t index,
     }
     struct model_session *session = add(sessions, index, op->password);
     session->epoch = 1;
+    session->may_lapse = op->may_lapse;
     memcpy(session->opened_by, op->nonce.data, sizeof session->opened_by);
     memcpy(session->nonce, op->nonce.data, sizeof session->nonce);
     return ERR_OK;
@@ -94,7 +95,10 @@ enum err sim_sessions_attach(struct sim_sessions *sessions, const Wire__SessionA
         (session->is_imported && !sessions->are_admitted)) {
         return ERR_BAD_PASSWORD;
     }
-    if (memcmp(session->nonce, op->nonce.data, sizeof session->nonce) != 0) {
+    if (session->lapsed_us != 0 ||
+        memcmp(session->nonce, op->nonce.data, sizeof session->nonce) != 0) {
+        session->lapsed_us = 0;
+        session->may_lapse = op->may_lapse;
         session->epoch++;
         memcpy(session->nonce, op->nonce.data, sizeof session->nonce);
     }

@@ -452,6 +452,9 @@ static const struct sim_script scripts[] = {
 
 #define OWN_SCRIPTS (sizeof scripts / sizeof scripts[0])
 #define SCRIPTS     (OWN_SCRIPTS + SIM_LEADER_SCRIPTS + SIM_SPACE_SCRIPTS + SIM_SESSION_SCRIPTS + 1)
+/* The long scene of a lapsed session is played by one in so many of the other seeds. */
+#define LAPSE_EVERY 200u
+#define LAPSE_SEED  50u
 
 static const struct sim_script *script_at(size_t at)
 {
@@ -475,7 +478,10 @@ uint64_t sim_scene_seed(size_t at)
     if (at < SCRIPTS) {
         return (at + 1) * SIM_SCENE_EVERY;
     }
-    return at - SCRIPTS < SIM_BITS_SCRIPTS ? SIM_BITS_SEED + at - SCRIPTS : 0;
+    if (at - SCRIPTS < SIM_BITS_SCRIPTS) {
+        return SIM_BITS_SEED + at - SCRIPTS;
+    }
+    return at - SCRIPTS == SIM_BITS_SCRIPTS ? LAPSE_SEED : 0;
 }
 
 static void check_client(struct sim *sim, struct sim_client *client)
@@ -526,6 +532,8 @@ bool sim_scene_draw(struct sim *sim)
         sim->scene.script = &sim_bits_scripts[(sim->seed - SIM_BITS_SEED) % SIM_BITS_SCRIPTS];
     } else if (sim->seed % SIM_SCENE_EVERY == 0) {
         sim->scene.script = script_at(sim->seed / SIM_SCENE_EVERY % SCRIPTS);
+    } else if (sim->seed % LAPSE_EVERY == LAPSE_SEED) {
+        sim->scene.script = &sim_lapse_script;
     } else {
         return false;
     }

@@ -216,7 +216,7 @@ TEST_WITH(a_path_that_is_too_long_is_cut, setup, teardown_without_recount)
     char name[NAME_BYTES_OLD + 1];
 
     memset(name, 'n', sizeof name);
-    for (size_t i = 0; i < 20; i++) { /* 20 * 256 bytes is too long for a path: create by ino. */
+    for (size_t i = 0; i < PATH_BYTES_MAX / sizeof name + 4; i++) {
         Wire__Address *at = AT_NAME(ino, name, NAME_BYTES_OLD);
         record(fixture_apply(fixture,
                              REQUEST_CREATE(at, .kind = WIRE__KIND__KIND_DIR, .mode = 0755)->op));

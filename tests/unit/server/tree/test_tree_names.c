@@ -74,7 +74,7 @@ TEST_F(a_create_needs_a_parent_that_may_have_children)
 TEST_AT_LEVEL(bad_names_are_refused, FEATURE_BASE)
 {
     const char *longest = formatted("/%s", repeated('n', NAME_BYTES_OLD));
-    char path[PATH_BYTES_MAX + 2] = "";
+    char path[SHORT_PATH_BYTES_MAX + 2] = "";
 
     assert_err(create_node("a", NODE_FILE, NULL), ERR_BAD_NAME);
     assert_err(create_node("/a/", NODE_FILE, NULL), ERR_NO_NODE);
@@ -88,6 +88,25 @@ TEST_AT_LEVEL(bad_names_are_refused, FEATURE_BASE)
         path[i] = i % 2 == 0 ? '/' : 'x';
     }
     assert_err(remove_node(path), ERR_NAME_TOO_LONG);
+}
+
+/* Old entries must get the errors that they got at first, because the digest covers the saved answers. */
+TEST_AT_LEVEL(the_limit_of_paths_rises_with_its_level, FEATURE_LONG_PATHS - 1)
+{
+    char path[SHORT_PATH_BYTES_MAX + 3] = "/";
+    char *name = path + SHORT_PATH_BYTES_MAX - 1;
+
+    memset(path + 1, 'd', SHORT_PATH_BYTES_MAX - 2);
+    make_dir(path);
+    memcpy(name, "/f", sizeof "/f");
+    assert_err(create_node(path, NODE_FILE, NULL), ERR_NAME_TOO_LONG);
+    memcpy(name, "/ff", sizeof "/ff");
+    assert_err(create_node(path, NODE_FILE, NULL), ERR_MALFORMED);
+    expect_result(.sequence == tested->sequence);
+    assert_err(apply(TRANSACTION(PART_CHECK(path))), ERR_MALFORMED);
+    raise_level(FEATURE_LONG_PATHS);
+    make_file(path, NULL);
+    assert_err(create_node("/link", NODE_SYMLINK, path), ERR_NAME_TOO_LONG);
 }
 
 TEST_F(a_symlink_needs_a_target_and_a_fifo_takes_no_data)
