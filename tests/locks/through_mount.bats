@@ -54,6 +54,10 @@ play()
     play outage
 }
 
+@test "after a cut without a rival, once records its result and its retry runs, but a leader has got TERM and KILL" {
+    play cut_without_rival
+}
+
 @test "the lock stays until the workers of a killed keeper or launcher are gone, and does not wait for a daemon" {
     play kills
 }
