@@ -71,7 +71,7 @@ enum pause_state pause_state_of(const struct pause *pause, pid_t pid)
 }
 
 /* The first row has the pid 0, because an empty message would look like the end of the connection. */
-static bool make_rows(const struct pause *pause, const pid_t *pids, size_t count,
+static bool make_rows(const struct pause *pause, const struct pause_row *wanted, size_t count,
                       struct pause_rows *out)
 {
     count = MIN(count, PAUSE_PROCESSES_MAX);
@@ -80,16 +80,20 @@ static bool make_rows(const struct pause *pause, const pid_t *pids, size_t count
     }
     out->items[out->count++] = (struct pause_row){.pid = 0};
     for (size_t i = 0; i < count; i++) {
-        out->items[out->count++] = (struct pause_row){pids[i], pause_state_of(pause, pids[i])};
+        const struct pause_row *last = pause_rows_find(&pause->rows, wanted[i].pid);
+        struct pause_row row =
+            last != NULL ? *last : (struct pause_row){.pid = wanted[i].pid, .state = PAUSE_PENDING};
+        row.taker = wanted[i].taker;
+        out->items[out->count++] = row;
     }
     pause_rows_sort(out);
     return true;
 }
 
-bool pause_ask(struct pause *pause, const pid_t *pids, size_t count)
+bool pause_ask(struct pause *pause, const struct pause_row *wanted, size_t count)
 {
     struct pause_rows rows = {0};
-    if (pause->is_asking || !make_rows(pause, pids, count, &rows)) {
+    if (pause->is_asking || !make_rows(pause, wanted, count, &rows)) {
         return false;
     }
     ARRAY_DONE(&pause->rows);
@@ -106,19 +110,20 @@ bool pause_ask(struct pause *pause, const pid_t *pids, size_t count)
 }
 
 struct family_list {
-    ARRAY(pid_t) pids;
+    struct pause_rows rows;
     pid_t tracer;
-    pid_t spared;
+    pid_t taker;
 };
 
 /* Returns true if the list cannot be completed. */
 static bool list_child(void *arg, pid_t child)
 {
     struct family_list *list = arg;
-    if (child == list->tracer || child == list->spared) {
+    const struct pause_row row = {.pid = child, .taker = list->taker};
+    if (child == list->tracer) {
         return false;
     }
-    return list->pids.count == PAUSE_PROCESSES_MAX || ARRAY_APPEND(&list->pids, child) != ERR_OK;
+    return list->rows.count == PAUSE_PROCESSES_MAX || ARRAY_APPEND(&list->rows, row) != ERR_OK;
 }
 
 static bool list_children(struct family_list *list, pid_t parent)
@@ -127,20 +132,20 @@ static bool list_children(struct family_list *list, pid_t parent)
     return result == 0 || (result < 0 && (errno == ENOENT || errno == ESRCH));
 }
 
-enum pause_state pause_descendants(struct pause *pause, pid_t parent, pid_t spared)
+enum pause_state pause_descendants(struct pause *pause, pid_t parent)
 {
     pause_collect(pause);
-    struct family_list list = {.tracer = pause->tracer, .spared = spared};
+    struct family_list list = {.tracer = pause->tracer, .taker = parent};
     bool is_whole = list_children(&list, parent);
     enum pause_state state = PAUSE_HOLDS;
-    for (size_t i = 0; i < list.pids.count && is_whole; i++) {
-        state = MAX(state, pause_state_of(pause, list.pids.items[i]));
-        is_whole = list_children(&list, list.pids.items[i]);
+    for (size_t i = 0; i < list.rows.count && is_whole; i++) {
+        state = MAX(state, pause_state_of(pause, list.rows.items[i].pid));
+        is_whole = list_children(&list, list.rows.items[i].pid);
     }
     if (is_whole) { /* Otherwise the missing processes would go on. */
-        (void)pause_ask(pause, list.pids.items, list.pids.count);
+        (void)pause_ask(pause, list.rows.items, list.rows.count);
     }
-    ARRAY_DONE(&list.pids);
+    ARRAY_DONE(&list.rows);
     return is_whole ? state : MAX(state, PAUSE_PENDING);
 }
 

@@ -2,7 +2,10 @@
  *
  * Holds threads with PTRACE_SEIZE and PTRACE_INTERRUPT. A thread that waits in the kernel, as for a mount, stops only when its
  * call returns. It does no work before that, so it counts as paused at once. But it can be let go only once it has stopped, so
- * its process stays in `leaving` until then.
+ * its process stays in `leaving` until then. So it does while a thread finishes a call that the pause has cut (pause_rest.h).
+ *
+ * Only a stopped thread tells who has sent its signal, and only in this pid namespace does that pid mean anything. For any other, the
+ * nearest timeout(1) above it counts as the sender, because no other process of a paused job can send a signal.
  *
  * This is a process of its own for two reasons. A tracer gets the wait(2) status of its tracees, which would confuse their real
  * parent. And PTRACE_SEIZE and /proc can block on a mount.
@@ -17,6 +20,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/ptrace.h>
 #include <sys/signalfd.h>
@@ -26,17 +30,26 @@
 #include <unistd.h>
 
 #include "common/base/disk_read.h"
+#include "common/host/children.h"
+#include "common/host/coreutils.h"
+#include "common/host/pause_rest.h"
 
+#define NAME      "quorumfs-pause"
 #define SOCKET_FD 0
 
-#define SEIZE_US     20000  /* then the next round tries again */
-#define PASSES_MAX   16u    /* over the threads of a process that keeps starting new ones */
-#define STATUS_BYTES 65536u /* the list of groups comes before the signals */
-#define LEAVING_MS   100    /* between tries to let go, besides those at each SIGCHLD */
+#define SEIZE_US      20000  /* then the next round tries again */
+#define PASSES_MAX    16u    /* over the threads of a process that keeps starting new ones */
+#define STATUS_BYTES  65536u /* the list of groups comes before the signals */
+#define LEAVING_MS    100    /* between tries to let go, besides those at each SIGCHLD */
+#define ANCESTORS_MAX 1024u
+#define QUEUED_MAX    64 /* signals of one queue that are searched for a sender */
+
+#define BIT_OF(number) (UINT64_C(1) << ((number)-1))
 
 struct tracer {
-    struct pause_rows rows; /* of the last round */
-    ARRAY(pid_t) leaving;   /* processes of earlier rounds that may still have a traced thread */
+    struct pause_rows rows;   /* of the last round */
+    ARRAY(pid_t) leaving;     /* processes of earlier rounds that may still have a traced thread */
+    ARRAY(struct rest) rests; /* of the threads that are finishing a call */
 };
 
 static sigjmp_buf seize_timeout;
@@ -77,15 +90,49 @@ static bool has_exited(pid_t tid)
            (getpgid(tid) < 0 && errno == ESRCH);
 }
 
+/* `key` begins a line of the status. Returns 0 if the process is gone. */
+static pid_t read_pid(pid_t pid, const char *key)
+{
+    const char *line = strstr(read_file(pid, "status"), key);
+    return line != NULL ? (pid_t)strtoul(line + strlen(key), NULL, 10) : 0;
+}
+
+static pid_t parent_of(pid_t pid)
+{
+    return read_pid(pid, "\nPPid:");
+}
+
+static bool is_in_inner_namespace(pid_t pid)
+{
+    const char *line = strstr(read_file(pid, "status"), "\nNSpid:\t");
+    const char *ids = line != NULL ? line + strlen("\nNSpid:\t") : "";
+    return ids[strspn(ids, "0123456789")] == '\t';
+}
+
 /* The first argument of a script with that name is its interpreter. */
 static bool is_timeout(pid_t pid)
 {
     if (strcmp(read_file(pid, "comm"), "timeout\n") != 0) {
         return false;
     }
-    const char *program = read_file(pid, "cmdline");
+    char path[32];
+    char line[1024];
+    (void)snprintf(path, sizeof path, "/proc/%d/cmdline", (int)pid);
+    ssize_t len = disk_read_text(path, line, sizeof line);
+    const char *program = line + coreutils_prefix_len(line, (size_t)MAX(len, 0));
     const char *slash = strrchr(program, '/');
     return strcmp(slash != NULL ? slash + 1 : program, "timeout") == 0;
+}
+
+static bool is_held(void *arg, pid_t pid)
+{
+    (void)arg;
+    return strcmp(read_file(read_pid(pid, "\nTracerPid:"), "comm"), NAME "\n") == 0;
+}
+
+bool pause_is_timeout_of_paused(pid_t pid)
+{
+    return children_find(pid, is_held, NULL) > 0 && is_timeout(pid);
 }
 
 static uint64_t signal_set(const char *status, const char *key)
@@ -94,13 +141,12 @@ static uint64_t signal_set(const char *status, const char *key)
     return line != NULL ? strtoull(line + strlen(key), NULL, 16) : 0;
 }
 
-/* The kernel keeps even an ignored signal pending for a traced process. */
-static bool is_signalled(pid_t pid)
+/* The kernel drops such a signal at once, unless its receiver is traced. */
+static uint64_t find_ignored(const char *status)
 {
-    const uint64_t ends = 1u << (SIGTERM - 1) | 1u << (SIGINT - 1) | 1u << (SIGQUIT - 1);
-    const char *status = read_file(pid, "status");
-    uint64_t pending = signal_set(status, "\nShdPnd:") | signal_set(status, "\nSigPnd:");
-    return (pending & ends & ~signal_set(status, "\nSigIgn:")) != 0;
+    const uint64_t by_default =
+        BIT_OF(SIGCHLD) | BIT_OF(SIGCONT) | BIT_OF(SIGURG) | BIT_OF(SIGWINCH);
+    return signal_set(status, "\nSigIgn:") | (by_default & ~signal_set(status, "\nSigCgt:"));
 }
 
 static DIR *open_threads(pid_t pid)
@@ -118,6 +164,134 @@ static pid_t next_thread(DIR *threads)
         entry = readdir(threads);
     }
     return entry != NULL ? (pid_t)strtoul(entry->d_name, NULL, 10) : 0;
+}
+
+/* ---- signals to end ---- */
+
+static pid_t find_timeout_above(pid_t pid)
+{
+    for (unsigned i = 0; i < ANCESTORS_MAX && (pid = parent_of(pid)) != 0; i++) {
+        if (is_timeout(pid)) {
+            return pid;
+        }
+    }
+    return 0;
+}
+
+/* Returns the process that has sent this pending signal, or 0 if there is none, as for a terminal's. */
+static pid_t find_sender(pid_t pid, int number)
+{
+    static const uint32_t queues[] = {PTRACE_PEEKSIGINFO_SHARED, 0};
+    static siginfo_t queued[QUEUED_MAX];
+    if (is_in_inner_namespace(pid)) {
+        return find_timeout_above(pid);
+    }
+    for (size_t i = 0; i < sizeof queues / sizeof queues[0]; i++) {
+        struct __ptrace_peeksiginfo_args range = {.flags = queues[i], .nr = QUEUED_MAX};
+        long count = ptrace(PTRACE_PEEKSIGINFO, pid, &range, queued);
+        if (count < 0) {
+            return find_timeout_above(pid);
+        }
+        for (long k = 0; k < count; k++) {
+            if (queued[k].si_signo == number) {
+                return queued[k].si_code <= SI_USER ? queued[k].si_pid : 0;
+            }
+        }
+    }
+    return 0;
+}
+
+static bool is_at_or_above(pid_t pid, pid_t other)
+{
+    for (unsigned i = 0; i < ANCESTORS_MAX && other != 0 && other != pid; i++) {
+        other = parent_of(other);
+    }
+    return other == pid;
+}
+
+/* A process has a row for each of its jobs. */
+static bool is_below_taker(const struct pause_rows *rows, pid_t pid)
+{
+    for (size_t i = 1; i < rows->count; i++) {
+        if (rows->items[i].pid == pid && !is_at_or_above(pid, rows->items[i].taker)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* True if a signal waits for the process that must end its job. */
+static bool is_signalled(const struct pause_rows *rows, struct pause_row *row)
+{
+    static const int ends[] = {SIGTERM, SIGINT, SIGQUIT};
+    const char *status = read_file(row->pid, "status");
+    uint64_t pending = signal_set(status, "\nShdPnd:") | signal_set(status, "\nSigPnd:");
+    pending &= ~find_ignored(status) & ~(uint64_t)row->inner_signals;
+    for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++) {
+        if ((pending & BIT_OF(ends[i])) == 0) {
+            continue;
+        }
+        if (!is_below_taker(rows, find_sender(row->pid, ends[i]))) {
+            return true;
+        }
+        row->inner_signals |= (uint16_t)BIT_OF(ends[i]);
+    }
+    return false;
+}
+
+/* ---- calls that are being finished ---- */
+
+/* Without memory the tracer exits, which kills all that it holds. */
+static void require(enum err err)
+{
+    if (err != ERR_OK) {
+        _exit(1);
+    }
+}
+
+static struct rest *find_rest(const struct tracer *tracer, pid_t tid)
+{
+    for (size_t i = 0; i < tracer->rests.count; i++) {
+        if (tracer->rests.items[i].tid == tid) {
+            return &tracer->rests.items[i];
+        }
+    }
+    return NULL;
+}
+
+static void forget_rest(struct tracer *tracer, pid_t tid)
+{
+    struct rest *rest = find_rest(tracer, tid);
+    if (rest != NULL) {
+        *rest = tracer->rests.items[--tracer->rests.count];
+    }
+}
+
+/* True if the thread has stopped for a signal that cuts a call short even without a pause. */
+static bool ends_call(pid_t tid, const siginfo_t *stop)
+{
+    if (stop->si_code >> 8 == PTRACE_EVENT_STOP) {
+        return stop->si_signo != SIGTRAP; /* as for SIGSTOP */
+    }
+    int number = rest_signal_of(stop);
+    return number != 0 && (find_ignored(read_file(tid, "status")) & BIT_OF(number)) == 0;
+}
+
+/* Sets *out to a copy of the stopped thread's rest. A call that a signal has cut needs none. */
+static enum cut judge_stop(const struct tracer *tracer, pid_t tid, const siginfo_t *stop,
+                           struct rest *out)
+{
+    const struct rest *known = find_rest(tracer, tid);
+    *out = known != NULL ? *known : (struct rest){.tid = tid};
+    return known == NULL && ends_call(tid, stop) ? CUT_NONE : rest_find(out);
+}
+
+static bool is_cut_for_good(const struct tracer *tracer, pid_t tid)
+{
+    siginfo_t stop;
+    struct rest rest;
+    return ptrace(PTRACE_GETSIGINFO, tid, NULL, &stop) == 0 &&
+           judge_stop(tracer, tid, &stop, &rest) == CUT_FOR_GOOD;
 }
 
 /* ---- holding ---- */
@@ -147,13 +321,13 @@ static enum pause_state seize(pid_t tid)
         return interrupt(tid) ? PAUSE_HOLDS : PAUSE_PENDING;
     }
     set_alarm(SEIZE_US);
-    (void)ptrace(PTRACE_SEIZE, tid, NULL, (long)PTRACE_O_EXITKILL);
+    (void)ptrace(PTRACE_SEIZE, tid, NULL, (long)(PTRACE_O_EXITKILL | REST_PTRACE_OPTIONS));
     set_alarm(0);
     return interrupt(tid) || has_exited(tid) ? PAUSE_HOLDS : PAUSE_REFUSED;
 }
 
 /* One pass over the threads. Sets *out_has_gained if one of them was still running, and so may have started another. */
-static enum pause_state hold_threads(pid_t pid, bool *out_has_gained)
+static enum pause_state hold_threads(struct tracer *tracer, pid_t pid, bool *out_has_gained)
 {
     DIR *threads = open_threads(pid);
     enum pause_state state = PAUSE_HOLDS;
@@ -163,27 +337,33 @@ static enum pause_state hold_threads(pid_t pid, bool *out_has_gained)
     }
     for (pid_t tid = 0; state == PAUSE_HOLDS && (tid = next_thread(threads)) != 0;) {
         if (!interrupt(tid) && !has_exited(tid)) {
+            forget_rest(tracer, tid); /* It was of an earlier thread with this id. */
             state = seize(tid);
             *out_has_gained = true;
+        } else if (is_cut_for_good(tracer, tid)) {
+            state = PAUSE_REFUSED;
         }
     }
     (void)closedir(threads);
     return state;
 }
 
-static enum pause_state hold(pid_t pid)
+static enum pause_state hold(struct tracer *tracer, struct pause_row *row)
 {
-    if (is_timeout(pid)) {
+    if (!REST_KNOWS_PROCESSOR) {
+        return PAUSE_REFUSED;
+    }
+    if (is_timeout(row->pid)) {
         return PAUSE_HOLDS;
     }
     for (unsigned i = 0; i < PASSES_MAX; i++) {
         bool has_gained = false;
-        enum pause_state state = hold_threads(pid, &has_gained);
+        enum pause_state state = hold_threads(tracer, row->pid, &has_gained);
         if (state != PAUSE_HOLDS) {
             return state;
         }
         if (!has_gained) {
-            return is_signalled(pid) ? PAUSE_SIGNALLED : PAUSE_HOLDS;
+            return is_signalled(&tracer->rows, row) ? PAUSE_SIGNALLED : PAUSE_HOLDS;
         }
     }
     return PAUSE_PENDING;
@@ -191,27 +371,48 @@ static enum pause_state hold(pid_t pid)
 
 /* ---- letting go ---- */
 
-/* Returns false if the thread is still traced. One that has stopped for a signal just before the interrupt gets it back. */
-static bool release_thread(pid_t tid)
+/* Unlike `interrupt`, this does not disturb the thread. */
+static bool is_traced(pid_t tid)
 {
     siginfo_t info;
-    if (ptrace(PTRACE_GETSIGINFO, tid, NULL, &info) == 0) {
-        long number = info.si_code >> 8 == PTRACE_EVENT_STOP ? 0 : info.si_signo;
-        (void)ptrace(PTRACE_DETACH, tid, NULL, number);
+    return waitid(P_PID, (id_t)tid, &info, WEXITED | WNOHANG | WNOWAIT | __WALL) == 0;
+}
+
+/* Lets a stopped thread go on. It stays traced while it finishes a call. */
+static void resume_thread(struct tracer *tracer, pid_t tid, const siginfo_t *stop)
+{
+    struct rest rest;
+    enum cut cut = judge_stop(tracer, tid, stop, &rest);
+    forget_rest(tracer, tid);
+    if (cut == CUT_FOR_GOOD) {
+        (void)kill(tid, SIGKILL);
+    } else if (cut == CUT_MENDABLE && rest_step(&rest, stop, ends_call(tid, stop))) {
+        require(ARRAY_APPEND(&tracer->rests, rest));
+    } else {
+        (void)ptrace(PTRACE_DETACH, tid, NULL, (long)rest_signal_of(stop));
     }
-    return !interrupt(tid);
+}
+
+/* Returns false if the thread is still traced. One that has stopped for a signal gets it back. */
+static bool release_thread(struct tracer *tracer, pid_t tid)
+{
+    siginfo_t stop;
+    if (ptrace(PTRACE_GETSIGINFO, tid, NULL, &stop) == 0) {
+        resume_thread(tracer, tid, &stop);
+    }
+    return !is_traced(tid);
 }
 
 /* Returns false if a thread is still traced. */
-static bool release(pid_t pid)
+static bool release(struct tracer *tracer, pid_t pid)
 {
     DIR *threads = open_threads(pid);
     bool is_free = true;
     if (threads == NULL) {
-        return release_thread(pid);
+        return release_thread(tracer, pid);
     }
     for (pid_t tid = 0; (tid = next_thread(threads)) != 0;) {
-        is_free = release_thread(tid) && is_free;
+        is_free = release_thread(tracer, tid) && is_free;
     }
     (void)closedir(threads);
     return is_free;
@@ -222,7 +423,7 @@ static void release_leaving(struct tracer *tracer)
     size_t kept = 0;
     for (size_t i = 0; i < tracer->leaving.count; i++) {
         pid_t pid = tracer->leaving.items[i];
-        if (pause_rows_find(&tracer->rows, pid) == NULL && !release(pid)) {
+        if (pause_rows_find(&tracer->rows, pid) == NULL && !release(tracer, pid)) {
             tracer->leaving.items[kept++] = pid;
         }
     }
@@ -230,24 +431,21 @@ static void release_leaving(struct tracer *tracer)
 }
 
 /* The real parent learns of a traced process's end only after this. */
-static void collect_ended(int signals)
+static void collect_ended(struct tracer *tracer, int signals)
 {
     struct signalfd_siginfo info;
-    bool has_more = read(signals, &info, sizeof info) > 0;
-    while (has_more) {
-        has_more = waitpid(-1, NULL, WNOHANG | __WALL) > 0;
+    int status = 0;
+    if (read(signals, &info, sizeof info) <= 0) {
+        return;
+    }
+    for (pid_t tid = 0; (tid = waitpid(-1, &status, WNOHANG | __WALL)) > 0;) {
+        if (!WIFSTOPPED(status)) {
+            forget_rest(tracer, tid);
+        }
     }
 }
 
 /* ---- rounds ---- */
-
-/* Without memory the tracer exits, which kills all that it holds. */
-static void require(enum err err)
-{
-    if (err != ERR_OK) {
-        _exit(1);
-    }
-}
 
 /* Returns false at the end of the connection. */
 static bool answer_round(struct tracer *tracer)
@@ -268,7 +466,7 @@ static bool answer_round(struct tracer *tracer)
     ARRAY_DONE(&tracer->rows);
     tracer->rows = rows;
     for (size_t i = 1; i < rows.count; i++) {
-        rows.items[i].state = hold(rows.items[i].pid);
+        rows.items[i].state = hold(tracer, &rows.items[i]);
     }
     (void)send(SOCKET_FD, rows.items, (size_t)len, MSG_NOSIGNAL);
     return true;
@@ -301,7 +499,7 @@ static int set_up_signals(void)
 void pause_tracer_run(int socket)
 {
     struct tracer tracer = {0};
-    (void)prctl(PR_SET_NAME, "quorumfs-pause");
+    (void)prctl(PR_SET_NAME, NAME);
     (void)dup2(socket, SOCKET_FD);
     closefrom(SOCKET_FD + 1);
     struct pollfd fds[] = {{.fd = SOCKET_FD, .events = POLLIN},
@@ -312,7 +510,7 @@ void pause_tracer_run(int socket)
             kill_held(&tracer);
             fds[0].fd = -1;
         }
-        collect_ended(fds[1].fd);
+        collect_ended(&tracer, fds[1].fd);
         release_leaving(&tracer);
     }
     _exit(0);

@@ -100,7 +100,7 @@ void rules_check_signal(const struct proc *proc, int number)
     if ((number != SIGTERM && number != SIGKILL) || world.is_signalled) {
         return;
     }
-    if (world.end == END_OUTAGE && !world.refuses_tracing) {
+    if (world.end == END_OUTAGE && !world.refuses_tracing && !world.is_overdue) {
         judge(BROKEN_NEEDLESS);
     }
     world.is_signalled = true;
@@ -119,6 +119,15 @@ void rules_check_pause(struct proc *proc)
     }
     /* A worker that turns out to be a daemon goes on. */
     proc->is_in_reach |= world.is_family || proc->session == world.session;
+}
+
+void rules_check_expiry(const struct proc *wrapper, bool signal_waits)
+{
+    bool is_above = wrapper->pid < world.script;
+    world.is_overdue |= is_above;
+    if (is_above && signal_waits) {
+        judge(BROKEN_STILL_PAUSED);
+    }
 }
 
 static bool is_paused_too_long(const struct proc *proc)

@@ -27,6 +27,7 @@ static void list_slot(const struct proc *script)
     *slot = (struct job_slot){.listed_ms = world.now_us / MS,
                               .group = world.group,
                               .session = world.session,
+                              .taker = world.is_family ? 0 : script->pid,
                               .family.root = world.is_family ? script->pid : 0,
                               .file = {.st_ino = LOCK_ST_INO, .opened_ms = world.now_us / MS},
                               .is_strict = true};

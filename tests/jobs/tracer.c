@@ -6,6 +6,28 @@
 
 #include <signal.h>
 
+static bool is_at_or_above(pid_t pid, pid_t other)
+{
+    while (other != 0 && other != pid) {
+        other = world.procs[other].parent;
+    }
+    return other == pid;
+}
+
+/* Lets the time of a wrapper such as timeout(1) run out just as its child is paused. */
+static void let_wrapper_expire(struct proc *proc)
+{
+    const struct proc *wrapper = &world.procs[proc->parent];
+    if (world.end != END_OUTAGE || wrapper->on_term != TERM_IS_PASSED || draw(4) != 0) {
+        return;
+    }
+    trace("  the time of %d is over", wrapper->pid);
+    kernel_signal(proc, SIGTERM);
+    proc->has_inner_signal = world.rows[wrapper->pid].is_asked &&
+                             !is_at_or_above(wrapper->pid, world.rows[wrapper->pid].taker);
+    rules_check_expiry(wrapper, proc->has_inner_signal);
+}
+
 static enum pause_state hold(struct proc *proc)
 {
     if (proc->state != PROC_RUNS || proc->signal == SIGKILL) {
@@ -21,8 +43,9 @@ static enum pause_state hold(struct proc *proc)
         trace("  %d is paused", proc->pid);
         rules_check_pause(proc);
         proc->is_paused = true;
+        let_wrapper_expire(proc);
     }
-    return proc->signal == SIGTERM ? PAUSE_SIGNALLED : PAUSE_HOLDS;
+    return proc->signal == SIGTERM && !proc->has_inner_signal ? PAUSE_SIGNALLED : PAUSE_HOLDS;
 }
 
 void tracer_answer(void)
@@ -55,14 +78,15 @@ enum pause_state pause_state_of(const struct pause *pause, pid_t pid)
     return world.rows[pid].is_asked ? world.rows[pid].state : PAUSE_PENDING;
 }
 
-bool pause_ask(struct pause *pause, const pid_t *pids, size_t count)
+bool pause_ask(struct pause *pause, const struct pause_row *wanted, size_t count)
 {
     bool is_listed[PROCS_MAX] = {false};
     if (pause->is_asking) {
         return false;
     }
     for (size_t i = 0; i < count; i++) {
-        is_listed[pids[i]] = true;
+        is_listed[wanted[i].pid] = true;
+        world.rows[wanted[i].pid].taker = wanted[i].taker;
     }
     for (pid_t pid = 0; pid < PROCS_MAX; pid++) {
         world.rows[pid].state = pause_state_of(pause, pid);

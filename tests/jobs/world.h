@@ -86,7 +86,8 @@ struct proc {
     uint64_t signal_us;
     bool is_halted;
     bool is_paused;
-    bool has_file; /* a descriptor of the lock's file */
+    bool has_inner_signal; /* the tracer lets its signal wait */
+    bool has_file;         /* a descriptor of the lock's file */
     bool is_opener;
 
     /* What only the judge knows. */
@@ -131,11 +132,11 @@ enum verdict {
     ROW_STALLED,
     ROW_RELEASED,
     ROW_CLOSED_ORPHAN,
-    BROKEN_NEEDLESS,     /* an outage has ended a job that could be paused */
-    BROKEN_STILL_PAUSED, /* 2 s after the lease has returned */
-    BROKEN_OVERLAP,      /* work has followed the end of the lock */
-    BROKEN_LATE,         /* the lock has outlasted the last worker by 2 s */
-    BROKEN_STRANGER,     /* a process outside the job was paused or has got a signal */
+    BROKEN_NEEDLESS, /* an outage has ended a job that could be paused */
+    BROKEN_STILL_PAUSED, /* 2 s after the lease has returned, or despite a signal from above its script */
+    BROKEN_OVERLAP,  /* work has followed the end of the lock */
+    BROKEN_LATE,     /* the lock has outlasted the last worker by 2 s */
+    BROKEN_STRANGER, /* a process outside the job was paused or has got a signal */
     VERDICTS,
     BROKEN_FIRST = BROKEN_NEEDLESS,
 };
@@ -162,6 +163,7 @@ struct world {
     uint64_t trace_us; /* when the tracer answers its round */
     struct {
         bool is_asked;
+        pid_t taker;
         enum pause_state state; /* as the supervisor knows it */
         enum pause_state answer;
     } rows[PROCS_MAX];
@@ -181,6 +183,7 @@ struct world {
     uint64_t group_ended_us; /* or 0; for a family, when the last descriptor was closed */
     uint64_t free_us;        /* from when another host may have the lock */
     bool is_signalled;
+    bool is_overdue; /* a wrapper around the whole script has sent its signal */
     enum verdict verdict;
 };
 
@@ -224,5 +227,7 @@ bool rules_check_work(const struct proc *proc);
 /* Call before the supervisor's signal takes effect. */
 void rules_check_signal(const struct proc *proc, int number);
 void rules_check_pause(struct proc *proc);
+/* Call when a wrapper has signalled its paused child. */
+void rules_check_expiry(const struct proc *wrapper, bool signal_waits);
 /* Returns true once the run is over, and has its verdict. */
 bool rules_check_end(void);

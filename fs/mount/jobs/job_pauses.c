@@ -79,15 +79,18 @@ void job_pauses_judge(const struct job_pauses *pauses, struct job_groups *groups
 }
 
 struct round {
-    ARRAY(pid_t) pids;
+    struct pause_rows rows;
     bool lacks_memory;
 };
 
 static void list_process(void *arg, struct job_group *group, pid_t pid)
 {
     struct round *round = arg;
-    if (!job_group_top(group)->family.never_pauses) {
-        round->lacks_memory |= ARRAY_APPEND(&round->pids, pid) != ERR_OK;
+    const struct job_group *top = job_group_top(group);
+    /* The root or leader is never below the taker, even if that has exited. */
+    const struct pause_row row = {.pid = pid, .taker = pid == top->id ? pid : top->taker};
+    if (!top->family.never_pauses) {
+        round->lacks_memory |= ARRAY_APPEND(&round->rows, row) != ERR_OK;
     }
 }
 
@@ -102,10 +105,10 @@ void job_pauses_ask(struct job_pauses *pauses, struct job_groups *groups,
     visit_processes(groups, &search->census, list_process, &round);
     /* A process that an incomplete list lacked would go on. */
     if (search->is_whole && !round.lacks_memory &&
-        pause_ask(&pauses->pause, round.pids.items, round.pids.count)) {
+        pause_ask(&pauses->pause, round.rows.items, round.rows.count)) {
         pauses->group_count = count;
     }
-    ARRAY_DONE(&round.pids);
+    ARRAY_DONE(&round.rows);
 }
 
 bool job_pauses_are_outdated(const struct job_pauses *pauses, struct job_groups *groups)
