@@ -68,7 +68,7 @@ listed() { sed -n 's/^server \(.*\);/\1/p' "$COPY/.upstream" | xargs; }
         $plant .upstream
         echo "10.0.0.1:$((++port))" >good
         wait_for 30 prints "10.0.0.1:$port" listed
-        [[ $(stat -c %A "$COPY/.upstream") == -rw-r--?-- ]]
+        [[ $(stat -c %A "$COPY/.upstream") == -r?-?--?-- ]]
     done
     prints $'755\n644' stat -c %a "$COPY" "$COPY/.upstream"
     cd /

@@ -72,7 +72,8 @@ while True: signal.pause()'
     waits
     kill_mount a
     : >new/empty
-    deploy half -w 20
+    echo half >new/conf
+    timeout 60 quorumctl --server "unix:$T/1/sock" deploy --batch 1 new /config/app # It would wait 5 minutes for a restart.
     prints half cat etc/conf
     [ -e etc/empty ]
 }

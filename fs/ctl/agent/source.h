@@ -32,7 +32,6 @@ struct source {
     char no_copy_text[128]; /* why it has no copy. That is no error: many commands need none. */
 
     bool needs_new_times;      /* the service may have read files since the version was written */
-    bool has_met_open_file;    /* the last version had one (install/checkout.h) */
     enum err no_state_printed; /* the last printed reason why there was no version */
     enum err no_copy_printed;  /* the same for a missing copy */
 };

@@ -13,6 +13,7 @@ struct status {
     struct context *context;
     struct reporter reporter;
     bool is_pinned;        /* at the last query */
+    bool awaits_writer;    /* the last version had an open file, so no restart is under way */
     bool has_reported;     /* this process has reported since the path got its history */
     struct report refusal; /* only its output */
     struct report trouble; /* only the health and the edits, with their output */
