@@ -99,7 +99,7 @@ TEST_AT_LEVEL(the_limit_of_paths_rises_with_its_level, FEATURE_LONG_PATHS - 1)
     memset(path + 1, 'd', SHORT_PATH_BYTES_MAX - 2);
     make_dir(path);
     memcpy(name, "/f", sizeof "/f");
-    assert_err(create_node(path, NODE_FILE, NULL), ERR_NAME_TOO_LONG);
+    assert_err(remove_node(path), ERR_NAME_TOO_LONG);
     memcpy(name, "/ff", sizeof "/ff");
     assert_err(create_node(path, NODE_FILE, NULL), ERR_MALFORMED);
     expect_result(.sequence == tested->sequence);
