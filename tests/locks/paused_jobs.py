@@ -118,13 +118,16 @@ def outer_signals(world):
     write(f'{T}/step', b'echo $$ >$T/$NAME.pid; exec sleep 1000')
     body = 'trap ": >$T/handler" TERM; timeout 1h sh $T/step; exit'
     wrapped = {f'around-{name}': start(world, f'around-{name}', f"exec timeout 1h bash -c '{script}'", body) for name, script in FORMS.items()}
+    # This timeout(1) shares the process group of the job, and does not lead it.
+    caller = start(world, 'foreground', f"timeout --foreground 1h bash -c '{FORMS['mkdir']}'; exit", body)
     steps = {name: start(world, name, script, body) for name, script in FORMS.items()}
     command = start(world, 'command', 'exec quorumctl lock $Q/$NAME -- timeout 1h sh $T/step')
-    pids = {name: pid_of(name) for name in (*wrapped, *steps, 'command')}
+    pids = {name: pid_of(name) for name in (*wrapped, *steps, 'command', 'foreground')}
     world.replicas[0].end()
     await_state(pids.values(), 'tracing stop')
     for job in wrapped.values():
         expire(job.pid)
+    expire(int(read(f'/proc/{caller.pid}/task/{caller.pid}/children')))
     for name in steps:
         os.kill(pids[name], signal.SIGTERM)
     # The kernel drops a second TERM while the first is pending.
