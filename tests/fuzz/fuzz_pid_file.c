@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fuzzes the content of a pid file. A pid that is found is what strtol(3) reads, and no other character stands beside it.
+ * Fuzzes the content of a pid file. A pid that is found is what strtoul(3) reads, and no other character stands beside it.
  */
 #include "fs/mount/locks/pid_file.h"
 
@@ -19,7 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     char *text = strndup((const char *)data, size);
     char *end = NULL;
-    CHECK(text != NULL && pid > 0 && strtol(text, &end, 10) == pid);
+    CHECK(text != NULL && pid > 0 && strtoul(text, &end, 10) == (unsigned long)pid);
     for (size_t i = (size_t)(end - text); i < size; i++) {
         CHECK(strchr(" \t\n\v\f\r", data[i]) != NULL);
     }

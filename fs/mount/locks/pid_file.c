@@ -6,7 +6,6 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define PID_MAX (1 << 22) /* PID_MAX_LIMIT of Linux */
@@ -40,5 +39,6 @@ enum answer pid_file_is_of(pid_t tid, pid_t number)
     /* The line has one pid for each namespace, the innermost last. A kernel without pid namespaces leaves it out. */
     const char *line = strstr(status, "\nNStgid:");
     const char *last = line != NULL ? memrchr(line, '\t', strcspn(line + 1, "\n")) : NULL;
-    return answer_of(number == (last != NULL ? strtol(last, NULL, 10) : process_tgid(tid)));
+    pid_t own = last != NULL ? pid_file_parse(last, strcspn(last, "\n")) : process_tgid(tid);
+    return answer_of(number == own);
 }
