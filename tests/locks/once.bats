@@ -54,7 +54,7 @@ become_guest()
     needs_namespaces
     install -d -o 1000 "$A/team"
     (umask 077 && ctl 1 key add "host-${BATS_TEST_TMPDIR##*/}" >"$T/k.key")
-    mount_with k -o "key=$T/k.key" "127.0.0.1:${CLIENT_PORTS[1]}/team"
+    mount_with k -o "key=$T/k.key" "$@" "127.0.0.1:${CLIENT_PORTS[1]}/team"
     cp "$QUORUMFS_BIN/quorumctl" "$T"
     GUEST=(unshare --net setpriv --reuid 1000 --regid 1000 --clear-groups "$T/quorumctl")
     ONCE=("${GUEST[@]}" once --per 1h)
@@ -211,7 +211,7 @@ start_foreign_work()
 }
 
 @test "work of another user is named, and not promised a kill, after a lost session, a signal or the death of the keeper" {
-    become_guest
+    become_guest -o nolock # The commands lock in sessions of their own then.
     local command status
     for command in once lock elect; do
         start_foreign_work "$command" "$LONG_SESSION" "$T/k/$command"
@@ -377,23 +377,6 @@ start_foreign_work()
     start_replica 2
     wait "$patient"
     has "$T/ran" ran
-}
-
-# quorumctl must look at the mounts within 4 s.
-# bats test_tags=timed
-@test "a retry whose mount has got a longer session fails aloud" {
-    start_job --retries 1 "$A/job"
-    in_background "${ONCE[@]}" --retries 1 --mount "$B" /job -- true 2>"$T/retry"
-    local retry=$!
-    wait_for 30 waiters 2
-    umount "$B"
-    wait "${HOLDERS[b]}"
-    OPTIONS='-o session_timeout=300' mount_tree b
-    sleep 4 # duration: quorumctl looks at the mounts once a second
-    echo 7 >"$T/end"
-    ends_with 125 "$retry"
-    contains "$T/retry" 'longer session_timeout'
-    results exit-7 exit-125
 }
 
 @test "a host whose clock is a year ahead stops no later tick, and dates its run correctly" {

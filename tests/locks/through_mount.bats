@@ -58,6 +58,10 @@ play()
     play cut_without_rival
 }
 
+@test "after a reboot, a try waits for its host's old lock for longer than the default --timeout" {
+    play reboot
+}
+
 @test "the lock stays until the workers of a killed keeper or launcher are gone, and does not wait for a daemon" {
     play kills
 }
