@@ -38,7 +38,7 @@ def own_lock(world):
     new = boot(world, 'new', options)
     old.link.stall()
     tries = [Job(new, name, script) for name, script in TRIES.items()]
-    tries.append(Job(new, 'command', f'{BIN}/quorumctl --timeout 60 lock --nowait "$LOCK" -- true'))
+    tries.append(Job(new, 'command', f'{BIN}/quorumctl lock --nowait "$LOCK" -- true'))
     ended = Job(new, 'flock', TRIES['flock'])
     wait_until(lambda: is_blocked(ended.process.pid), 'the try is in the mount')
     time.sleep(5)  # duration: the first leader's timeout is partly over

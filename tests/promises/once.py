@@ -163,9 +163,7 @@ def play(world, host, job, random, trouble):
     def start_tick():
         tick = job.await_tick()
         for is_guest in random.choice([(True,), (True, True), (True, False)]):
-            # A caller that gives up leaves its lock to the timeout of its own session.
-            options = '--timeout', random.choice(['2', '60']), '--session-timeout', '10'
-            callers.append((tick, job.call(host, tick, *options, is_guest=is_guest)))
+            callers.append((tick, job.call(host, tick, '--timeout', random.choice(['2', '60']), is_guest=is_guest)))
         return tick
 
     def guest_runs_a_tick():
