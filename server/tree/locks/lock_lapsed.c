@@ -94,6 +94,9 @@ static bool is_unwanted(struct tree *tree, const struct indexed_lock *found)
 {
     struct tree_lock own = found->lock;
 
+    if (lock_each(tree, found->set, LOCK_WAITS, lock_stop, NULL)) {
+        return true; /* Nobody waits. */
+    }
     return is_shared_with_lapsed(tree, found->set, &own) ||
            lock_each(tree, found->set, LOCK_WAITS, is_compatible, &own);
 }
