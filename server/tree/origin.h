@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Where a tree comes from that was restored or recovered into a new ensemble. Implemented in tree.c.
+ * Where a tree comes from that was restored or recovered into a new ensemble.
  */
 #pragma once
 
