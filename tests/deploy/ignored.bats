@@ -84,6 +84,26 @@ secret() { echo sesame | install -D -m 644 /dev/stdin "$1"; }
     fails 1 '*git ignores .env;*' q deploy --no-hosts only /config/only
 }
 
+@test "a rule for all names in a directory ignores it as a whole, unless a file is an exception" {
+    clone "$T/clone" 'build/*' 'out/**' '!kept'
+    mkdir dist
+    echo '*' >dist/.gitignore
+    for dir in build out dist; do
+        secret "$dir/.env"
+        secret "$dir/a[1]"
+        q deploy --no-hosts --private .env "$dir" "/config/$dir"
+        rm "$dir/.env"
+        q deploy --no-hosts "$dir" "/config/$dir"
+        run -1 q get "/config/$dir/.env"
+    done
+    echo 1 >build/kept
+    fails 1 '*git ignores a[1];*' q deploy --no-hosts build /config/build
+    git add -f dist/.gitignore
+    fails 1 '*git ignores a[1];*' q deploy --no-hosts dist /config/dist
+    clone "$T/new" '*'
+    fails 1 '*git ignores *' send
+}
+
 @test "a directory of ignored files that --public names admits no private key" {
     clone "$T/new" 'build/*.css' '*.key'
     secret build/site.css

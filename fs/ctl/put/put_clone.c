@@ -177,6 +177,55 @@ static bool is_untracked(const struct part *part, const char *path)
     return true;
 }
 
+static bool is_file_or_clone(const struct part *part, size_t index)
+{
+    const struct subtree_node *node = &part->local->subtree.nodes[index];
+
+    return subtree_is_dir(node) ? is_clone(part->local, node->path) : is_published(node);
+}
+
+/* Adds the untracked names of `subtree` that `is_asked` selects to a list of git_add_name. */
+static enum err list_untracked(struct part *part, const struct subtree *subtree,
+                               bool (*is_asked)(const struct part *part, size_t index),
+                               struct buffer *names)
+{
+    enum err err = ERR_OK;
+
+    for (size_t i = 1; err == ERR_OK && i < subtree->count; i++) {
+        const char *name = name_in(part, subtree->nodes[i].path);
+        if (name == NULL || !is_asked(part, i)) {
+            continue;
+        }
+        err = read_index(part);
+        if (err == ERR_OK && is_untracked(part, subtree->nodes[i].path)) {
+            err = git_add_name(names, name);
+        }
+    }
+    return err;
+}
+
+/* Sets *out if git ignores the part as a whole. A rule for all names in the directory, such as a "*" in its own
+ * .gitignore, may have exceptions. So it counts only if git tracks nothing there, and ignores each file. */
+static enum err ask_if_whole(struct part *part, bool *out)
+{
+    enum err err = git_ignores_dir(&part->dir, out);
+
+    if (err != ERR_OK || *out || strcmp(part->dir.path, part->dir.clone) == 0 ||
+        omap_seek(part->index, "", 0) != NULL) {
+        return err;
+    }
+    struct buffer names = {0};
+    err = git_add_name(&names, ".");
+    if (err == ERR_OK) {
+        err = list_untracked(part, &part->local->subtree, is_file_or_clone, &names);
+    }
+    if (err == ERR_OK) {
+        err = git_ignores_all(&part->dir, &names, out);
+    }
+    buffer_done(&names);
+    return err;
+}
+
 /* Calls `take` for each node of `subtree` that `is_asked` selects, and that git ignores.
  * A source that is ignored as a whole, such as build/, was named on purpose, so nothing in it counts. */
 static enum err find_ignored(struct part *part, const struct subtree *subtree,
@@ -188,20 +237,10 @@ static enum err find_ignored(struct part *part, const struct subtree *subtree,
     struct buffer ignored = {0};
     char path[2 * PATH_MAX];
     bool is_whole = false;
-    enum err err = ERR_OK;
+    enum err err = list_untracked(part, subtree, is_asked, &names);
 
-    for (size_t i = 1; err == ERR_OK && i < subtree->count; i++) {
-        const char *name = name_in(part, subtree->nodes[i].path);
-        if (name == NULL || !is_asked(part, i)) {
-            continue;
-        }
-        err = read_index(part);
-        if (err == ERR_OK && is_untracked(part, subtree->nodes[i].path)) {
-            err = git_add_name(&names, name);
-        }
-    }
     if (err == ERR_OK && names.len != 0) {
-        err = git_ignores_dir(&part->dir, &is_whole);
+        err = ask_if_whole(part, &is_whole);
     }
     if (err == ERR_OK && !is_whole) {
         err = git_list_ignored(&part->dir, &names, &ignored);
@@ -221,13 +260,6 @@ static enum err find_ignored(struct part *part, const struct subtree *subtree,
 }
 
 /* ---- the source ---- */
-
-static bool is_file_or_clone(const struct part *part, size_t index)
-{
-    const struct subtree_node *node = &part->local->subtree.nodes[index];
-
-    return subtree_is_dir(node) ? is_clone(part->local, node->path) : is_published(node);
-}
 
 /* Marks the node, and everything below it. */
 static void mark_ignored(struct part *part, size_t top, struct found *found)
