@@ -144,6 +144,12 @@ typedef bool loaded_lock_fn(struct tree *tree, const struct indexed_lock *found)
 bool lock_each_loaded(struct tree *tree, uint64_t session, loaded_lock_fn *each);
 /* True if no waiting request of another session conflicts with a lock or a request of this one. */
 bool locks_are_unwanted(struct tree *tree, uint64_t session);
+/* True if each file that the session has locked still has the paths that it had at the grant. An operator who removes the lock
+ * file of a host that seems dead, or moves it away, then locks a new one. A hard link that is newer than the grant
+ * counts as a rename, and a file that was removed before the grant counts as removed. */
+bool locks_have_their_paths(struct tree *tree, uint64_t session);
+/* Call before a grant replaces or joins locks of its owner. The grant's zxid would hide a rename from a lapsed session. */
+void lock_note_moves(struct tree *tree, struct lock_set set, struct tree_lock *granted);
 /* Begin and end a session's lapse, and store the session. It keeps its locks. */
 void locks_lapse(struct apply *apply, struct session_row *session);
 void locks_end_lapse(struct tree *tree, struct session_row *session);

@@ -22,6 +22,7 @@ static void grant_one(struct apply *apply, struct lock_set set, struct tree_lock
     lock.zxid = apply->zxid;
     lock.since_ns = apply->now_ns;
     if (holds) {
+        lock_note_moves(apply->tree, set, &lock);
         lock_place(apply->tree, set, lock);
     } else {
         lock_store(apply->tree, set, LOCK_HELD, &lock);

@@ -152,7 +152,76 @@ void locks_take_from_lapsed(struct apply *apply, uint64_t id)
     append(&tree->output.ended, &id, PLANT(LAPSED_OUTLIVES_LOCKS, 0, sizeof(id)));
 }
 
-/* ---- hard links ---- */
+/* ---- the paths of locked files ---- */
+
+struct path_check {
+    struct tree *tree;
+    uint64_t zxid;
+    bool has_moved;
+};
+
+static void check_name(void *arg, uint64_t parent, struct node_name name, uint64_t moved)
+{
+    struct path_check *check = arg;
+    struct node dir = {.row = {0}};
+
+    (void)name;
+    while (moved <= check->zxid && parent != ROOT_INO) {
+        CHECK(node_load(check->tree, parent, &dir));
+        moved = dir.attr.moved;
+        parent = dir.attr.parent;
+    }
+    check->has_moved = check->has_moved || moved > check->zxid;
+    node_done(&dir);
+}
+
+/* True if the node is gone, or if it or a directory above it has got its name after the entry `zxid`. */
+static bool has_moved_since(struct tree *tree, uint64_t ino, uint64_t zxid)
+{
+    struct node node = {.row = {0}};
+    struct path_check check = {.tree = tree, .zxid = zxid};
+
+    if (!node_load(tree, ino, &node)) {
+        check.has_moved = true;
+    } else if (node_is_linked(&node.attr)) {
+        tree_names(tree, ino, check_name, &check);
+    } else {
+        check_name(&check, node.attr.parent, node.name, node.attr.moved);
+    }
+    node_done(&node);
+    return check.has_moved;
+}
+
+static bool has_its_paths(struct tree *tree, const struct indexed_lock *found)
+{
+    return !found->lock.has_lost_name && !has_moved_since(tree, found->set.ino, found->lock.zxid);
+}
+
+bool locks_have_their_paths(struct tree *tree, uint64_t session)
+{
+    return lock_each_loaded(tree, session, has_its_paths);
+}
+
+static bool find_oldest(void *arg, const struct tree_lock *lock)
+{
+    uint64_t *zxid = arg;
+
+    *zxid = MIN(*zxid, lock->zxid);
+    return true;
+}
+
+void lock_note_moves(struct tree *tree, struct lock_set set, struct tree_lock *granted)
+{
+    struct session_row session;
+    uint64_t zxid = granted->zxid;
+
+    if (tree->lapsed_count == 0 || !session_row_load(tree, granted->session, &session) ||
+        session.info.lapsed_ns == 0) {
+        return;
+    }
+    lock_each_of_owner(tree, set, granted, find_oldest, &zxid);
+    granted->has_lost_name = granted->has_lost_name || has_moved_since(tree, set.ino, zxid);
+}
 
 static void mark_lost_name(struct tree *tree, struct lock_set set, enum lock_state state)
 {

@@ -383,6 +383,32 @@ TEST_F(a_write_and_a_rename_before_the_grant_do_not_keep_a_session_out)
     assert_ok(attach(session));
 }
 
+/* Returns a lapsed session that has byte 0, and waits for byte 1 of `living`. */
+static uint64_t lapsed_neighbour(void)
+{
+    uint64_t session = open_as(HARD_MOUNT);
+
+    assert_ok(range(living, LOCK_WRITE, 1, 1, TRY));
+    assert_ok(range(session, LOCK_WRITE, 0, 0, TRY));
+    assert_ok(range(session, LOCK_WRITE, 1, 1, WAIT));
+    assert_true(time_out(session));
+    use(living);
+    return session;
+}
+
+TEST_F(a_grant_that_joins_two_ranges_does_not_hide_a_rename)
+{
+    uint64_t session = lapsed_neighbour();
+    assert_ok(range(living, LOCK_NONE, 1, 1, TRY));
+    assert_ok(attach(session));
+    assert_ok(range(session, LOCK_NONE, 0, END, TRY));
+
+    session = lapsed_neighbour();
+    assert_ok(rename_node("/d", "/e"));
+    assert_ok(range(living, LOCK_NONE, 1, 1, TRY));
+    expect_no_return(session);
+}
+
 TEST_F(each_name_of_a_locked_file_counts)
 {
     make_dir("/z");
