@@ -34,7 +34,8 @@ static inline bool mount_lock_is_used(const struct mount_lock *lock)
 /* These four fork a child, and return as fork does. The child exits with 0 or an errno of its request. For the first two, ENOTCONN
  * means that the mount has stopped or is stopping.
  *
- * mount_lock_take locks ctl->path, and fails with ESTALE if that has led to another node meanwhile. `wanted` must lie in shared
+ * mount_lock_take locks ctl->path, and fails with ESTALE if that has led to another node meanwhile, and with EOVERFLOW
+ * if its local path exceeds PATH_MAX. `wanted` must lie in shared
  * memory, and gets the fence. It may be repeated after a failure or a release. */
 pid_t mount_lock_probe(const struct ctl *ctl);
 pid_t mount_lock_take(const struct mount_lock *lock, const struct ctl *ctl,
