@@ -35,7 +35,7 @@ collect()
     mkdir -p "$archive/bin" "$archive/packaging"
     cp "$programs"/quorumd "$programs"/quorumfs "$programs"/quorumctl "$archive/bin"
     cp -r ./*.md LICENSE docs "$here/install.sh" "$here/demo.sh" "$archive"
-    for each in completion demo examples install.sh man monitoring quorumd.conf.example quorumfs-generator systemd watches; do
+    for each in completion demo examples install.sh man monitoring needrestart.conf quorumd.conf.example quorumfs-generator systemd watches; do
         [ ! -e "packaging/$each" ] || cp -r "packaging/$each" "$archive/packaging"
     done
     "$here/linked.sh" licences "$archive/licences"
@@ -75,6 +75,7 @@ pack_deb()
     install_to "$work/deb"
     mkdir "$work/deb/DEBIAN"
     cp "$here/postinst" "$here/prerm" "$work/deb/DEBIAN"
+    echo /etc/needrestart/conf.d/quorumfs.conf >"$work/deb/DEBIAN/conffiles"
     cat >"$work/deb/DEBIAN/control" <<CONTROL
 Package: quorumfs-static
 Version: $version

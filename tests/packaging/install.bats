@@ -33,6 +33,17 @@ links_of_this_machine() { ls -l /sbin/mount.quorumfs /sbin/mount.fuse.quorumfs 2
 $T/root/usr/local/bin/other" ]
 }
 
+@test "an installation exempts the mounts from needrestart, and no other service" {
+    for PREFIX in /usr /usr/local; do
+        DESTDIR=$T/root$PREFIX packaging/install.sh install
+        # shellcheck disable=SC2016 # Perl's variables
+        run -0 perl -Mstrict -e 'my %nrconf = (override_rc => {qr(^dbus) => 0}); eval do { local $/; <STDIN> }; die $@ if $@;
+            for my $unit (@ARGV) { print "$unit\n" if grep { $unit =~ $_ && !$nrconf{override_rc}{$_} } keys %{$nrconf{override_rc}} }' \
+            dbus.service quorumd.service quorumfs@q.service quorumfs-watch@a.service < <(cat "$T/root$PREFIX"/etc/needrestart/conf.d/*.conf)
+        [ "${lines[*]}" = 'dbus.service quorumfs@q.service' ]
+    done
+}
+
 @test "uninstall names each mount point that may be immutable, and the command that ends that" {
     needs_root
     needs_namespaces
