@@ -299,7 +299,11 @@ done
 
 : "the nightly snapshot is restored by root into a new folder, and a host gets its key back"
 quorumctl key add web1 --read-only >/run/web1.key
+mkdir -p /var/backups/quorumfs/monthly
+(cd /var/backups/quorumfs && touch -d '16 days ago' {,monthly/,before-}2020-01-01.snapshot 2020-01-01.snapshot.{keys,gpg,0123456789abcdef.partial})
 systemctl start quorumfs-snapshot.service
+rm /var/backups/quorumfs/{{monthly/,before-}2020-01-01.snapshot,2020-01-01.snapshot.gpg} # The timer has not made these.
+[ -z "$(find /var/backups/quorumfs -name '2020*')" ]
 grep 'web1 .* read-only' /var/backups/quorumfs/*.snapshot.keys
 systemctl stop quorumd
 sed 's|^data.*|data = /mnt/open/restored|' /run/plain >$conf
