@@ -115,7 +115,7 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
     ctl_any create --sequential /team/job- second
     "${put[@]}" "$K/team" - <"$T/data"
     sync -d "$K"
-    cat "$K"/team/job-* | cmp - <(printf firstsecond && cat "$T/data")
+    cat "$K"/team/job-* | cmp - <(printf 'first\nsecond' && cat "$T/data")
     [ "$(stat -c %u "$K"/team/job-* | xargs)" = '1000 0 1000' ]
     fails_with '(ACCESS)' "${put[@]}" "$K/roots" data
     lists "$K/roots"

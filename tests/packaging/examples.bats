@@ -65,7 +65,7 @@ run_all()
     for ((i = 1; i <= 12; i++)); do
         work-queue.sh put "$(mount_of "$i")/jobs" "job $i"
     done
-    do_jobs() { work-queue.sh work "$MOUNT/jobs" sh -c 'cat >>"$T/done.$0"; echo >>"$T/done.$0"' "$N"; }
+    do_jobs() { work-queue.sh work "$MOUNT/jobs" sh -c 'while read -r job; do echo "$job" >>"$T/done.$0"; done' "$N"; }
     run_all 4 do_jobs
     [ "$(cat "$T"/done.* | sort -k 2 -n)" = "$(seq -f 'job %g' 12)" ]
     for i in "$T"/done.*; do

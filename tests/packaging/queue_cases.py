@@ -44,11 +44,11 @@ def wrap(program, script):
 
 
 def any_data(_):
-    texts = ['-5', '--help', '--', '', 'two\nlines']
+    texts = ['-5', '--help', '--', '', 'two\nlines', 'whole\n']
     for text in texts:
         put(text)
     put('-', input=bytes(range(256)) * 4096)
-    assert [read(f'{QUEUE}/{name}') for name in names()] == [*map(str.encode, texts), bytes(range(256)) * 4096]
+    assert [read(f'{QUEUE}/{name}') for name in names()] == [*(text.rstrip('\n').encode() + b'\n' for text in texts), bytes(range(256)) * 4096]
 
 
 def put_messages(_):
