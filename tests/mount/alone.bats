@@ -168,3 +168,34 @@ handles_sigterm() { (("0x$(awk '/^SigCgt/ { print $2 }' "/proc/$1/status")" & 1 
     wait "$pid"
     mountpoint "$A"
 }
+
+# unit_starts NAME OPTIONS: starts the mount $T/NAME as quorumfs@.service does.
+unit_starts()
+{
+    mkdir -p "$T/$1"
+    in_background env QUORUMFS_START_MARK="$T/$1.started" "$QUORUMFS_BIN/quorumfs" -f -o "$2" "127.0.0.1:${CLIENT_PORTS[1]}" "$T/$1" 2>"$T/$1.log"
+}
+
+# bats test_tags=large
+@test "only the first start of a unit waits for late replicas, and a refused key ends the wait" {
+    local waiting refused again
+    start_ensemble 1
+    (umask 077 && ctl 1 key add good >"$T/good.key" && ctl 1 key add removed >"$T/removed.key")
+    ctl 1 key rm removed
+    stop_replica 1
+    unit_starts a "key=$T/good.key"
+    waiting=$!
+    unit_starts refused "key=$T/removed.key"
+    refused=$!
+    touch "$T/again.started"
+    unit_starts again "key=$T/good.key"
+    again=$!
+    wait "$again" && false
+    contains "$T/again.log" 'cannot be reached within 10 s'
+    wait_for 30 contains "$T/a.log" event=start_waits
+    wait_for 30 contains "$T/refused.log" event=start_waits
+    start_replicas
+    mount_comes a "$waiting"
+    wait "$refused" && false
+    run -1 contains "$T/refused.log" 'within 85 s'
+}
