@@ -250,7 +250,7 @@ have_modes()
     two_hosts
     running=$(newest)
     q create /config/other
-    q history --keep 1s /config
+    q history --force --keep 1s /config
     wait_for 90 not q get --at "$running" /config/app/conf
     q history --keep 1d /config
     q set /config/app/conf bad
