@@ -110,6 +110,64 @@ undoes_only_removals()
     [ "$(q get /past/limited/file)$(q get /past/file)$(q get /file)" = 123 ]
 }
 
+@test "a directory that is restored from a snapshot gets its history settings back" {
+    start_ensemble 1
+    q history --create --keep 14d --bytes 5M /site/shared
+    q create --dir /site/shared/spool
+    q history --none /site/shared/spool
+    q history --create /site/exists
+    q snapshot save "$T/snapshot"
+    q restore "$T/snapshot" /site /copy
+    q create -p --dir /other/exists
+    fails 0 '*/other/exists*had a history*' q restore --missing "$T/snapshot" /site /other
+    for top in /copy /other; do
+        prints "$top/shared keeps 14 days, at most 5.0 MiB*" q history $top/shared
+        prints "$top/shared/spool is set to keep no history" q history $top/shared/spool
+    done
+    prints '/other/exists has no history' q history /other/exists
+}
+
+@test "--missing --at brings each file back as it was before its removal" {
+    start
+    echo edited >>"$D/gone/file"
+    chown 11:12 "$D/gone/file"
+    setfacl --set u::rw,u:10:r,g::-,o::- "$D/gone/file"
+    echo tail >>"$D/gone/large"
+    ln -sfn elsewhere "$D/gone/link"
+    chmod 700 "$D/gone/sub"
+    sed -i s/old/replaced/ "$D/edited"
+    mv "$D/kept/moved" "$D/kept/renamed"
+    echo renamed >"$D/kept/renamed"
+    sync "$T/a"
+    tree_of "$D/gone" | grep -v '^ d ' >"$T/gone"
+    rm -r "$D/gone" "$D/edited" "$D/kept/renamed"
+    sync "$T/a"
+    prints '*gone/sub/same  *hard link*' q restore --missing --at "$BEFORE" /d
+    sync "$T/a"
+    tree_of "$D/gone" | grep -v '^ d ' | diff "$T/gone" -
+    [ "$D/kept/one" -ef "$D/gone/sub/same" ]
+    [ "$(cat "$D"/{edited,kept/moved} | xargs)" = 'replaced renamed' ]
+
+    # The other name lies outside the restored directory.
+    rm -r "$D/gone"
+    sync "$T/a"
+    q restore --missing --at "$BEFORE" /d/gone
+    sync "$T/a"
+    [ "$D/kept/one" -ef "$D/gone/sub/same" ]
+}
+
+@test "log shows an rm -r as one line, whose point restores it" {
+    start
+    rm -r "$D/gone"
+    sync "$T/a"
+    prints '*WHAT'$'\n''* rm  gone/  removed, with 8 names in it; restore --missing --at *' q log -n 1 /d
+    q restore --missing --at "${output##* }" /d
+    sync "$T/a"
+    tree_of "$D/gone" | diff "$T/gone" -
+    [ "$(q log --all /d | grep -c 'removed$')" = 8 ]
+    gives '[.changes[] | select(.what == "removed")] | length == 8' q --json log /d
+}
+
 @test "--into writes a path of a snapshot to a local directory without a replica, and overwrites nothing" {
     start
     q create --plain /zk data

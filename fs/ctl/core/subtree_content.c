@@ -18,6 +18,10 @@
 #define AHEAD_BYTES_MAX      (32u * MIB)  /* of one fetch; older answers are dropped above it */
 #define ANSWER_BYTES         1024u        /* rough memory of an answer without data */
 
+/* Call `prepare` first. */
+#define AT_SOURCE(subtree, node) \
+    AT_PAST((subtree)->path.data, (subtree)->path.len, subtree_source_zxid(subtree, node))
+
 static uint64_t bytes_of(const struct subtree_node *node, enum subtree_part part)
 {
     return ANSWER_BYTES + (part == SUBTREE_DATA ? node->attr.data_bytes : 0);
@@ -51,11 +55,10 @@ static uint64_t request_node(struct subtree *subtree, size_t index, struct pipel
     uint64_t bytes = 0;
 
     for (enum subtree_part part = 0; part < SUBTREE_PARTS; part++) {
-        if (!node->ahead[part].is_expected ||
-            subtree_join(subtree->top, node->path, path) != ERR_OK) {
+        if (!node->ahead[part].is_expected || subtree_source(subtree, node, path) != ERR_OK) {
             continue;
         }
-        Wire__Address *at = AT_PAST(path->data, path->len, subtree->zxid);
+        Wire__Address *at = AT_PAST(path->data, path->len, subtree_source_zxid(subtree, node));
         node->ahead[part].is_expected = false;
         pipeline_add(pipeline,
                      part == SUBTREE_DATA ? REQUEST_DATA(at, .bytes_max = AHEAD_FILE_BYTES_MAX)
@@ -93,12 +96,26 @@ static enum err read_around(struct subtree *subtree, size_t index)
 static enum err prepare(struct subtree *subtree, const struct subtree_node *node,
                         enum subtree_part part)
 {
-    enum err err = subtree_join(subtree->top, node->path, &subtree->path);
+    enum err err = subtree_source(subtree, node, &subtree->path);
 
     if (err != ERR_OK || !node->ahead[part].is_expected) {
         return err;
     }
     return read_around(subtree, (size_t)(node - subtree->nodes));
+}
+
+enum err subtree_source(const struct subtree *subtree, const struct subtree_node *node,
+                        struct buffer *out)
+{
+    if (node->source != NULL) {
+        return subtree_join(node->source, "", out);
+    }
+    return subtree_join(subtree->top, node->path, out);
+}
+
+uint64_t subtree_source_zxid(const struct subtree *subtree, const struct subtree_node *node)
+{
+    return node->source != NULL ? node->source_zxid : subtree->zxid;
 }
 
 void subtree_expect(struct subtree *subtree, const struct subtree_node *node,
@@ -139,7 +156,7 @@ enum err subtree_data(struct subtree *subtree, const struct subtree_node *node, 
     if (kept != NULL) {
         return buffer_append(out, kept->data.data, kept->data.len);
     }
-    return node_read(subtree->ctl, AT_JOINED(subtree), out, &version);
+    return node_read(subtree->ctl, AT_SOURCE(subtree, node), out, &version);
 }
 
 enum err subtree_xattrs(struct subtree *subtree, const struct subtree_node *node,
@@ -155,5 +172,5 @@ enum err subtree_xattrs(struct subtree *subtree, const struct subtree_node *node
     if (kept != NULL) {
         return ctl_copy(kept, out);
     }
-    return ctl_ask(subtree->ctl, REQUEST_XATTRS(AT_JOINED(subtree)), out);
+    return ctl_ask(subtree->ctl, REQUEST_XATTRS(AT_SOURCE(subtree, node)), out);
 }

@@ -10,6 +10,7 @@
 #include "fs/ctl/history/journal.h"
 
 #define LINES_DEFAULT 100u
+#define PAUSE_NS_MAX  INT64_C(30000000000) /* between two steps of one `rm -r` */
 
 static const char *const words[] = {
     [LOG_LINE_CREATED] = "created",     [LOG_LINE_CHANGED] = "changed",
@@ -19,16 +20,95 @@ static const char *const words[] = {
     [LOG_LINE_TEMPORARY] = "temporary",
 };
 
+/* The removals that the line of a removed directory stands for. */
+struct removal {
+    size_t names;        /* below the directory */
+    uint64_t first_zxid; /* of the first of them */
+    bool is_cut;         /* it may have begun before the oldest change that was read */
+    bool is_folded;      /* this line belongs to the removal of a directory above it */
+};
+
 struct log {
     struct journal journal;
-    struct log_line *lines; /* owned */
-    size_t first;           /* the first line to print */
+    struct log_line *lines;   /* owned */
+    struct removal *removals; /* one for each line; owned */
+    size_t first;             /* the first line to print */
     size_t count;
     struct buffer cell; /* the result of path_cell */
 };
 
-/* Reads changes until there are more than `wanted` lines. One extra line is needed because the oldest line might be
- * incomplete. */
+/* A mount shows the data of a directory as a file in it, which `rm -r` removes too. */
+static bool is_removal(const struct log_line *line)
+{
+    return line->kind == LOG_LINE_REMOVED ||
+           (line->kind == LOG_LINE_CHANGED && line->last->node_kind == WIRE__KIND__KIND_DIR &&
+            line->last->data_bytes == 0);
+}
+
+/* Folds the removals that have emptied the directory of this line into it. Other programs may have written elsewhere meanwhile. */
+static void fold_removal(struct log *log, size_t index)
+{
+    const struct log_line *dir = &log->lines[index];
+    struct removal *removal = &log->removals[index];
+    int64_t begun_ns = dir->last->time_ns;
+
+    for (size_t i = index; i-- > 0;) {
+        const struct log_line *line = &log->lines[i];
+        bool is_inside = journal_is_within(line->path, dir->path);
+        bool is_same_writer = ctl_is_equal(line->last->writer, dir->last->writer);
+        if (begun_ns - line->last->time_ns > PAUSE_NS_MAX || is_inside != is_same_writer ||
+            (is_inside && !is_removal(line))) {
+            return;
+        }
+        if (is_inside) {
+            log->removals[i].is_folded = true;
+            removal->names++;
+            removal->first_zxid = line->first->zxid;
+            begun_ns = line->last->time_ns;
+        }
+    }
+    removal->is_cut = !log->journal.is_complete;
+}
+
+/* With `folds`, each `rm -r` becomes one line. */
+static enum err find_removals(struct log *log, bool folds)
+{
+    size_t count = 0;
+
+    free(log->removals);
+    log->removals = calloc(log->count + 1, sizeof *log->removals);
+    if (log->removals == NULL) {
+        return ERR_MEMORY;
+    }
+    for (size_t i = log->count; folds && i-- > 0;) {
+        const struct log_line *line = &log->lines[i];
+        if (line->kind == LOG_LINE_REMOVED && line->last->node_kind == WIRE__KIND__KIND_DIR &&
+            !log->removals[i].is_folded) {
+            fold_removal(log, i);
+        }
+    }
+    for (size_t i = 0; i < log->count; i++) {
+        if (!log->removals[i].is_folded) {
+            log->lines[count] = log->lines[i];
+            log->removals[count++] = log->removals[i];
+        }
+    }
+    log->count = count;
+    return ERR_OK;
+}
+
+/* One extra line is needed because the oldest line might be incomplete. */
+static bool has_enough(const struct log *log)
+{
+    for (size_t i = log->first; i < log->count; i++) {
+        if (log->removals[i].is_cut) {
+            return false;
+        }
+    }
+    return log->first != 0;
+}
+
+/* Reads changes until there are more than `wanted` lines. */
 static enum err read_lines(struct log *log, size_t wanted, bool joins)
 {
     struct journal *journal = &log->journal;
@@ -42,9 +122,12 @@ static enum err read_lines(struct log *log, size_t wanted, bool joins)
         if (err == ERR_OK) {
             err = log_lines_make(journal->changes, journal->count, joins, &log->lines, &log->count);
         }
-    } while (err == ERR_OK && !journal->is_complete && log->count <= wanted &&
+        if (err == ERR_OK) {
+            err = find_removals(log, joins && !journal->ctl->json);
+        }
+        log->first = log->count > wanted ? log->count - wanted : 0;
+    } while (err == ERR_OK && !journal->is_complete && !has_enough(log) &&
              journal->count < LOG_CHANGES_MAX);
-    log->first = log->count > wanted ? log->count - wanted : 0;
     return err;
 }
 
@@ -102,6 +185,19 @@ static void print_save(struct log *log, const struct log_line *line)
     }
 }
 
+static void print_removal(const struct removal *removal)
+{
+    (void)fputs("removed", stdout);
+    if (removal->names == 0) {
+        return;
+    }
+    (void)printf(", with %s%zu name%s in it", removal->is_cut ? "at least " : "", removal->names,
+                 removal->names == 1 ? "" : "s");
+    if (!removal->is_cut) {
+        (void)printf("; restore --missing --at %" PRIu64, removal->first_zxid - 1);
+    }
+}
+
 static void print_what(struct log *log, const struct log_line *line)
 {
     switch (line->kind) {
@@ -118,7 +214,7 @@ static void print_what(struct log *log, const struct log_line *line)
         (void)fputs("attribute changed", stdout);
         break;
     case LOG_LINE_REMOVED:
-        (void)fputs("removed", stdout);
+        print_removal(&log->removals[line - log->lines]);
         break;
     case LOG_LINE_RENAMED:
         (void)printf("renamed %s %s", line->last->replaced ? "over" : "to",
@@ -241,6 +337,7 @@ static enum ctl_exit run(struct ctl *ctl)
         print_text(&log);
     }
     free(log.lines);
+    free(log.removals);
     buffer_done(&log.cell);
     journal_done(&log.journal);
     return ctl_end(ctl, ctl->argv[0], err);
@@ -252,8 +349,9 @@ const struct command command_log = {
     .summary = "show who changed a file or directory, and when",
     .help = "List the recorded changes to PATH and everything below it, oldest first: zxid,\n"
             "time, host, user and program, and what happened. PATH need not exist any more.\n"
-            "Saving a file is shown as one line, even if it took several steps. Pass a line's\n"
-            "zxid to --at of get, diff or restore for the state after that change.\n"
+            "Saving a file is shown as one line, even if it took several steps, and so is an\n"
+            "'rm -r'. Pass a line's zxid to --at of get, diff or restore for the state after\n"
+            "that change.\n"
             "\n"
             "  -n, --lines N          show the newest N lines (default 100)\n"
             "  -a, --all              show each step, and temporary files\n",

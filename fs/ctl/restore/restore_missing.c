@@ -16,6 +16,7 @@
 #include "common/base/array.h"
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/subtree.h"
+#include "fs/ctl/restore/restore_settings.h"
 #include "fs/ctl/restore/snapshot_nodes.h"
 #include "fs/ctl/restore/staging.h"
 
@@ -38,6 +39,7 @@ struct missing {
     ARRAY(struct staging) stagings;
     ARRAY(struct restore_copy_top) tops; /* one for each gap */
     ARRAY(char *) paths;                 /* of the gaps, in the same order; owned */
+    ARRAY(char *) filled;                /* those of `paths` whose copy is in place */
 };
 
 /* The comparison of one directory. */
@@ -193,7 +195,7 @@ static void print_gap(const struct missing *missing, size_t gap)
 
 static enum err take_renamed(void *arg, size_t gap, enum err err, const Wire__Answer *answer)
 {
-    const struct missing *missing = arg;
+    struct missing *missing = arg;
 
     (void)answer;
     if (err == ERR_EXISTS) {
@@ -201,10 +203,11 @@ static enum err take_renamed(void *arg, size_t gap, enum err err, const Wire__An
                            "it has appeared meanwhile, and stays");
         return ERR_OK;
     }
-    if (err == ERR_OK) {
-        print_gap(missing, gap);
+    if (err != ERR_OK) {
+        return err;
     }
-    return err;
+    print_gap(missing, gap);
+    return ARRAY_APPEND(&missing->filled, missing->paths.items[gap]);
 }
 
 static enum err fill_gaps(struct missing *missing)
@@ -257,23 +260,31 @@ static void missing_done(struct missing *missing)
     ARRAY_DONE(&missing->stagings);
     ARRAY_DONE(&missing->tops);
     ARRAY_DONE(&missing->paths);
+    ARRAY_DONE(&missing->filled);
 }
 
-enum ctl_exit restore_missing(struct ctl *ctl, struct tree *tree, const struct node_attr *from,
-                              uint64_t parent)
+enum ctl_exit restore_missing(struct ctl *ctl, struct tree *tree, const char *path,
+                              const struct node_attr *from, uint64_t parent)
 {
     struct missing missing = {.copy = {.ctl = ctl, .tree = tree}, .is_dry_run = ctl->given['n']};
     enum err err = find_gaps(&missing, from, parent);
+    bool has_settings = true;
 
     ctl_progress_end();
     if (err == ERR_OK && missing.is_dry_run) {
         print_dry_run(&missing);
     } else if (err == ERR_OK) {
         err = fill_gaps(&missing);
-        if (err == ERR_OK) {
+        /* Even after an error, some gaps may be filled. */
+        has_settings = restore_settings(
+            &missing.copy, path, (const char *const *)missing.filled.items, missing.filled.count);
+        if (err == ERR_OK && has_settings) {
             restore_copy_print(ctl, &missing.copy.counts);
         }
     }
     missing_done(&missing);
+    if (err == ERR_OK && !has_settings) {
+        return CTL_FAILED;
+    }
     return ctl_end(ctl, ctl->argv[ctl->argc - 1], err);
 }

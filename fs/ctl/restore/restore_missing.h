@@ -8,5 +8,5 @@
 
 /* Restores from the snapshot's node `from` to ctl->path, whose directory has the inode number `parent`. Reads the option
  * -n (dry run). Needs a session. Prints the result or the error. */
-enum ctl_exit restore_missing(struct ctl *ctl, struct tree *tree, const struct node_attr *from,
-                              uint64_t parent);
+enum ctl_exit restore_missing(struct ctl *ctl, struct tree *tree, const char *path,
+                              const struct node_attr *from, uint64_t parent);
