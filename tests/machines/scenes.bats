@@ -62,6 +62,25 @@ has_saved()
     at host1 'quorumctl --timeout 120 verify'
 }
 
+@test "after a power cut of all hosts, a service after remote-fs.target runs, although the servers return 40 s late" {
+    begin host1 host2 host3 web1
+    at host1 'echo configured >/mnt/q/app.conf; sync /mnt/q/app.conf'
+    at web1 'printf "%s\n" "[Unit]" After=remote-fs.target "[Service]" Type=oneshot RemainAfterExit=yes \
+            "ExecStart=grep configured /mnt/q/app.conf" "[Install]" WantedBy=multi-user.target >/etc/systemd/system/app.service
+        systemctl enable app; sync -f /'
+    cut_power host1 host2 host3 web1
+    # An emulated boot can take longer than the mount waits. So the servers boot first, and get their network late.
+    for machine in host1 host2 host3; do cut_off "$machine"; done
+    boot host1 host2 host3
+    switch_on web1
+    await at web1 'journalctl --boot --unit quorumfs@q | grep event=start_waits'
+    at web1 'begun=$(systemctl show --value -p ExecMainStartTimestampMonotonic quorumfs@q)
+        until (($(cut -d . -f 1 /proc/uptime) >= begun / 1000000 + 40)); do sleep 1; done' # duration: of the servers' delay
+    for machine in host1 host2 host3; do reconnect "$machine"; done
+    await has_booted web1
+    at web1 'systemctl is-active app'
+}
+
 @test "an agent whose host loses power within an install leaves one whole version" {
     # Each part adds its version's letter to nginx's answer.
     write_version() { at host1 "for i in {100..299}; do echo 'set \$all \${all}$1;' >nginx/parts/\$i; done"; }

@@ -6,6 +6,7 @@
 
 load ../lib/mounts
 load ../lib/recipes
+load ../lib/cut
 
 # step NAME [MOUNT]: runs that block of the guide.
 step() { recipe "$@" | sed "s|/srv/shared|${SHARED_DIR:-$T/export}|g" | bash -e; }
@@ -31,6 +32,19 @@ fill_export()
     setfattr -n user.note -v kept second-name
     chmod 2775 images
     cd "$T" || return 1
+}
+
+# switch_client MOUNT: $T/disk/shared is a client's old path, and $T/client leads there. It lies in a filesystem of its own, because it becomes immutable.
+switch_client()
+{
+    truncate -s 4M "$T/image"
+    mkfs.ext4 -q -O ^has_journal "$T/image"
+    mount_other disk -o loop "$T/image"
+    mkdir "$T/disk/shared"
+    mount --bind "$T/export" "$T/disk/shared"
+    MOUNTS=(disk/shared "${MOUNTS[@]}")
+    SHARED_DIR=$T/disk/shared step nfs-switch "$1"
+    ln -s disk/shared "$T/client"
 }
 
 @test "the survey finds what the tree refuses, and the owners" {
@@ -59,9 +73,8 @@ fill_export()
     sync -d "$B"
     diff <(listing export) <(listing "$B/shared")
 
-    mkdir client
-    mount --bind export client
-    SHARED_DIR=$T/client step nfs-switch "$B"
+    switch_client "$B"
+    tar c disk/shared | tar t | grep team/key
     # Its size and time stay, as they can with two changes in one second.
     touch -r client/later stamp
     echo newer >client/later
@@ -70,4 +83,29 @@ fill_export()
     step nfs-back
     has export/later newer
     diff <(listing export) <(listing client/)
+}
+
+@test "after the switch, a lock of the tree protects the old path in a cut, and nothing is written beneath it" {
+    needs_root
+    cd "$T"
+    mkdir export
+    echo old >export/state
+    step nfs-copy
+    ctl 1 create --lifetime lock /locks
+    mount_for_cut cut
+    switch_client "$T/cut"
+    # shellcheck disable=SC2016 # the inner shell expands them
+    in_background setsid flock cut/locks/job sh -c 'echo $$ >"$0/job"; until [ -e "$0/go" ]; do sleep 0.1; done # poll
+        echo late >"$0/client/state"; sync "$0/client/state"' "$T"
+    wait_for 20 test -s job
+    cut_off cut
+    touch go
+    flock "$A/locks/job" sh -c "echo next >$A/shared/state"
+    is_refused cut
+    wait_for 40 test ! -e "/proc/$(<job)/fd/0"
+    sync -d cut "$A"
+    has "$A/shared/state" next
+    wait_for 20 has client/state next
+    umount disk/shared
+    fails_with 'not permitted' touch client/local
 }
