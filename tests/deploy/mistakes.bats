@@ -71,6 +71,41 @@ is_refused()
     prints '5432 test' cat dev1/conf
 }
 
+@test "a secret that would replace a value also fails the deploy of a single file" {
+    cd "$T"
+    version sub/conf.qtmpl '{{ port }} {{ password }}' .qvalues 'port = 80\nuser = www'
+    send --no-hosts
+    before=$(newest)
+    printf 'port = 5432\npassword = sesame\n' | install -m 600 /dev/stdin .qsecrets
+    fails 1 "*the secret 'port' would replace the value in line 1*" q deploy --no-hosts --dry-run .qsecrets /config/app/.qsecrets
+    fails 1 "*the secret 'port' would replace*nothing was changed*" q deploy --no-hosts .qsecrets /config/app/.qsecrets
+    prints "$before" newest
+    printf 'user = postgres\npassword = sesame\n' >.qsecrets
+    q deploy --no-hosts .qsecrets /config/app/.qsecrets
+    printf 'port = 80\npassword = test\n' >values
+    fails 1 "*the secret 'password' would replace the value in line 2*" q deploy --no-hosts values /config/app/.qvalues
+    echo '{{ user }}' >user.qtmpl
+    fails 1 "*the secret 'user' would replace the value in line 2*" q deploy --no-hosts user.qtmpl /config/app/user.qtmpl
+    echo 'port = 81' >values
+    run -0 q deploy --no-hosts values /config/app/.qvalues
+    [[ $output != *'not checked'* ]]
+    q deploy --no-hosts user.qtmpl /config/app/user.qtmpl
+}
+
+@test "a deployer that cannot read the stored secrets is warned that they were not checked" {
+    version conf.qtmpl '{{ port }}'
+    send --no-hosts --secrets - <<<'{"port": "5432"}'
+    q key add reader --path /config/app --read-only --no-root --output "$T/reader.key"
+    dry_run() { remote --key "$T/reader.key" deploy --no-hosts --dry-run "$@"; }
+    run -0 dry_run "$T/new" /config/app
+    [[ $output != *'not checked'* ]] # No value could be replaced.
+    version conf.qtmpl '{{ port }}' .qvalues 'port = 80'
+    run -0 dry_run "$T/new" /config/app
+    matches "$output" '*cannot read /config/app/.qsecrets, so this deploy has not checked whether a secret replaces*'
+    run -0 dry_run "$T/new/.qvalues" /config/app/.qvalues
+    matches "$output" '*cannot read /config/app/.qsecrets, so this deploy has not checked*'
+}
+
 @test "a pattern that a wider or equal one overrides fails a deploy" {
     version conf.qtmpl '{{ backup }}' .qvalues '[db-eu-*]\nbackup = eu\n[db*]\nbackup = us'
     is_refused "*put [db*] before [db-eu-*]*"

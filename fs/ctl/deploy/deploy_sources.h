@@ -32,12 +32,15 @@ struct sources {
     const char *dir; /* below the deploy's path, as subtree_node.path */
     bool reads_old_values;
     bool reads_templates[SOURCES_SIDES];
+    const char *given_path; /* NULL, or a node of the plan whose content is `given` */
+    const struct buffer *given;
 
     struct values values[SOURCES_SIDES];
     ARRAY(struct source_pair) pairs;
     bool is_invalid; /* every host refuses the new version */
     bool
         is_incomplete; /* a file could not be read, so the values or the templates are not all known */
+    const char *unread; /* NULL, or the path of such a file; .qsecrets only if it is the only one */
 };
 
 /* Returns the path of a row below that of the deploy, in `out`, or NULL if it is not there. */
