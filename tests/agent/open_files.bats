@@ -78,7 +78,129 @@ while True: signal.pause()'
     [ -e etc/empty ]
 }
 
+# dies_writing NAME...: a writer publishes two parts of each file, and its mount dies. Sets HALF to that moment.
+dies_writing()
+{
+    in_background python3 -c 'import os, signal, sys
+files = [os.open(f"a/config/app/{name}", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644) for name in sys.argv[1:]]
+def write(text): [os.write(file, text) for file in files]
+signal.signal(signal.SIGUSR1, lambda *_: write(b"lf\n"))
+write(b"ha")
+while True: signal.pause()' "$@"
+    local writer=$! name
+    for name; do wait_for 20 prints ha q get "/config/app/$name"; done
+    kill -USR1 "$writer"
+    for name; do wait_for 20 prints half q get "/config/app/$name"; done
+    kill_mount a
+    HALF=$(newest)
+}
+
+@test "a rollback over a dead writer's parts takes the hosts to the last whole version" {
+    start
+    two_hosts
+    dies_writing conf fresh
+    q create /config/app/other one
+    stall web2 not-web2 -w 20 --canary web1,web2
+    wait_for 20 grep -x not-web2 web1
+    rm web2.slow
+    ends_with 3 not-web2 '*fresh was only written in part*leaves it out*conf was only written in part*last whole version*'
+    q rollout wait -w 20 /config/app
+    installed web1 'v1*not-web2 v1'
+    run -1 grep ha web1 web2
+    prints v1 q get /config/app/conf
+    prints one q get /config/app/other
+    fails 1 '*NO_NODE*' q stat /config/app/fresh
+}
+
 # bats file_tags=large
+
+@test "an abort and a deploy of an earlier version take the last whole version of a part" {
+    start
+    two_hosts
+    dies_writing conf
+    stall web1 v2 --canary web1
+    kill -KILL "$DEPLOY"
+    q session kill "$(q --json session ls | jq 'map(select(.host | test("^web") | not)) | max_by(.id).id')"
+    rm web1.slow
+    q deploy --abort -w 20 /config/app
+    wait_for 20 installed web1 'v1*v2 v1'
+    rm new/conf
+    echo v3 >new/other
+    q put -r --delete new /config/app
+    run -0 q deploy -w 20 --at "$HALF" /config/app
+    matches "$output" '*last whole version*'
+    prints v1 q get /config/app/conf
+    run -1 grep ha web1 web2
+}
+
+@test "the abort of a stopped batch deploy, and an undo, give no host a part" {
+    start
+    two_hosts
+    dies_writing conf
+    stall web2 v2 -w 20 --batch 1 --canary web1
+    kill "$DEPLOY"
+    rm web2.slow
+    ends_with 143 v2 '*--abort*'
+    q deploy --abort -w 20 /config/app
+    installed web1 'v1*v2 v1'
+    installed web2 'v1*v2 v1'
+    q restore --at "$HALF" /config/app
+    q set /config/app/conf bad
+    run -3 q rollout wait -w 20 --undo /config/app
+    prints v1 q get /config/app/conf
+    run -1 grep ha web1 web2
+}
+
+@test "a rollback in stages restores the last whole version of a large file" {
+    start
+    seq 400000 >new/big
+    q put -r new /config/app
+    two_hosts
+    sync -d a
+    dies_writing big
+    stall web2 v2 -w 10 --canary web1
+    kill "$DEPLOY"
+    wait_for 20 grep -i 'roll' v2.log
+    rm web2.slow
+    ends_with 143 v2 '*last whole version*'
+    q rollout wait -w 20 /config/app
+    installed web1 'v1*v2 v1'
+    installed web2 'v1*v2 v1'
+    q get /config/app/big | cmp - new/big
+}
+
+@test "a rollback keeps a part marked if its permissions have changed, and says that the hosts stay" {
+    start
+    two_hosts
+    dies_writing conf
+    mount_tree b
+    chmod 600 b/config/app/conf
+    fails 3 '*conf was only written in part*returns as a part*keeps the version*' deploy bad -w 10 --canary web1
+    waits
+    prints '*0600*' q stat /config/app/conf
+    run -1 grep ha web1 web2
+}
+
+@test "restore --at brings a part back as a part, over another content, the same content or none" {
+    start
+    agent /config/app --install "$T/etc"
+    installs conf v1
+    dies_writing conf
+    for text in v2 half ''; do
+        rm -f new/*
+        echo "$text" >new/other
+        [ -z "$text" ] || cp new/other new/conf
+        q deploy -w 20 new /config/app
+        run -0 q restore --at "$HALF" /config/app
+        matches "$output" '*conf was only written in part*returns as a part*'
+        prints half q get /config/app/conf
+        waits
+        [ -z "$text" ] || prints "$text" cat etc/conf
+    done
+    [ ! -e etc/conf ]
+    run -0 q restore --at "$HALF" /config/app
+    matches "$output" 'Nothing differs*'
+}
 
 @test "the command of a single file runs only for a whole content" {
     start

@@ -22,6 +22,7 @@ struct restore_request {
     const char *const *past_excludes; /* if not NULL, these replace `excludes` in the past state */
     bool may_remove;    /* if the path did not exist at at_zxid, remove it instead of failing */
     bool keeps_secrets; /* see SECRETS_STAY */
+    bool wants_whole;   /* see restore_parts_replace */
     bool is_dry_run;
     bool shows_modes;  /* see struct plan */
     bool keeps_closed; /* the same */
