@@ -46,6 +46,7 @@
 #define HOLDER_BYTES_MAX 255u
 /* The name of the program that has a lock. Linux keeps no more of the name of a process. */
 #define LOCK_PROGRAM_BYTES_MAX 15u
+#define LOCK_COMMAND_BYTES_MAX 31u /* the name of a script may be longer than that of a process */
 /* Maximum length of the last writer's identity. The identity is stored in the node's row. */
 #define WRITER_BYTES_MAX 160u
 #define ACL_BYTES_MAX    (16u * KIB) /* a node's ACL, or a ZooKeeper client's ids */

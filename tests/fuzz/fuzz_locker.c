@@ -45,5 +45,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     command_line_name_script(&parent, name, sizeof name);
     CHECK(name[0] != '\0' && strchr(name, '/') == NULL);
+    (void)command_line_name_flocked(&parent, name, sizeof name);
+    CHECK(strchr(name, '/') == NULL);
     return 0;
 }

@@ -113,6 +113,7 @@ has_locks() { "$QUORUMFS_BIN/quorumctl" locks "$A/file" | prints "$1" grep -cE '
     [ "$(query '.locks | map("\(.state) \(.kind) \(.host) \(.program)") | join(",")')" = \
         "holds flock $host flock,waits flock $host quorumctl,waits flock $host flock" ]
     [ "$(query '.locks[0].pid')" -eq "$holder" ]
+    [ "$(query '.locks | map("\(.uid) \(.command)") | join(",")')" = "$UID sleep,$UID null,$UID true" ]
     query '.locks[].since_ns' | while read -r since; do
         ((since >= begin - 1000000000 && since <= $(date +%s%N)))
     done

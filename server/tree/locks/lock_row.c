@@ -17,7 +17,7 @@
 #define LOCK_FORMAT_NAMED 4u  /* from FEATURE_PASSING on */
 #define LOCK_FORMAT_LINKS 5u  /* from FEATURE_LAPSES on */
 #define LOCK_LAPSED       'l' /* stands in the place of the state in the key of invariant 4 */
-#define LOCK_ROW_BYTES    (64u + LOCK_PROGRAM_BYTES_MAX)
+#define LOCK_ROW_BYTES    (68u + LOCK_PROGRAM_BYTES_MAX + LOCK_COMMAND_BYTES_MAX)
 
 /* A lock's row holds a format byte and these fields. LOCK_FORMAT_BASE ends before `asked`. LOCK_FORMAT_ASKED ends
  * before `since_ns`. LOCK_FORMAT_SINCE ends before `passes`, and LOCK_FORMAT_NAMED before `has_lost_name`. */
@@ -34,13 +34,15 @@ static const struct row_field lock_fields[] = {
     ROW_FIELD(tree_lock, passes, 1),
     ROW_FIELD(tree_lock, program, LOCK_PROGRAM_BYTES_MAX),
     ROW_FIELD(tree_lock, has_lost_name, 1),
+    ROW_FIELD(tree_lock, user, 4),
+    ROW_FIELD(tree_lock, command, LOCK_COMMAND_BYTES_MAX),
     {0},
 };
 
 static const size_t row_bytes[] = {[LOCK_FORMAT_BASE] = 46,
                                    [LOCK_FORMAT_ASKED] = 54,
                                    [LOCK_FORMAT_SINCE] = 62,
-                                   [LOCK_FORMAT_NAMED] = LOCK_ROW_BYTES - 1,
+                                   [LOCK_FORMAT_NAMED] = 63 + LOCK_PROGRAM_BYTES_MAX,
                                    [LOCK_FORMAT_LINKS] = LOCK_ROW_BYTES};
 
 /* Offsets in the key of a 'K' row. */

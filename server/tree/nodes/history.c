@@ -137,6 +137,15 @@ bool tree_history_next(const struct tree *tree, uint64_t ino, struct tree_histor
     return false;
 }
 
+bool tree_history_is_short(const struct tree *tree, uint64_t ino, int64_t now_ns)
+{
+    const struct history *history = &tree->histories.settings[position(&tree->histories, ino)];
+    const struct tree_history *state = &history->state;
+
+    return state->since_zxid > history->start_zxid && state->bytes > state->bytes_max / 2 &&
+           (now_ns - state->since_ns) / 1000000 < (int64_t)(state->keep_ms / 10);
+}
+
 bool history_has_setting(struct tree *tree, uint64_t ino)
 {
     const struct history *history = history_get(tree, ino);

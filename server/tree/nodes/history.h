@@ -27,6 +27,10 @@ uint64_t tree_histories_bytes(const struct tree *tree);
 /* Gets the first history whose directory has an ino of at least `ino`. Returns false if there is none. */
 bool tree_history_next(const struct tree *tree, uint64_t ino, struct tree_history *out);
 
+/* True if the size limit seems to have cut the history to less than a tenth of its time: it has dropped such young changes, and
+ * is more than half full. Doubling the limit therefore ends this state. `ino` must have a history. */
+bool tree_history_is_short(const struct tree *tree, uint64_t ino, int64_t now_ns);
+
 /* Finds the nearest directory with a history setting, searching upward from an absolute path. The path need not exist.
  * Sets *out_dir_len to the length of the directory's path, which is 0 for the root. Fails with ERR_ACCESS,
  * ERR_BAD_NAME, ERR_NAME_TOO_LONG or ERR_NO_HISTORY. After ERR_NO_HISTORY, out->ino is the directory that excludes the

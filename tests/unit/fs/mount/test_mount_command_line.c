@@ -212,3 +212,28 @@ TEST(a_shell_is_named_after_its_script)
         assert_string_equal(name, rows[i].shown);
     }
 }
+
+TEST(the_command_behind_flock_is_named_without_its_arguments)
+{
+    static const struct {
+        const char *line;
+        const char *shown; /* NULL: there is no command */
+    } rows[] = {
+        {"flock~f~/usr/bin/backup~--password~secret~", "backup"},
+        {"flock~-nw~5~-E75~--timeout~3~--wait=3~--~f~backup~", "backup"},
+        {"flock~f~-c~/usr/bin/backup secret~", "backup"},
+        {"flock~f~--command~cd secret; backup~", "sh"},
+        {"flock~f~-c~PASSWORD=a/secret backup~", "sh"},
+        {"flock~f~-c~", "sh"},
+        {"flock~f~/bin/bash~-e~./nightly~secret~", "nightly"},
+        {"flock~-w~5~9~", NULL},
+        {"flock~-w~", NULL},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct command_line line = line_of(rows[i].line);
+        char name[32] = "";
+        assert_int_equal(command_line_name_flocked(&line, name, sizeof name),
+                         rows[i].shown != NULL);
+        assert_string_equal(name, rows[i].shown != NULL ? rows[i].shown : "");
+    }
+}
