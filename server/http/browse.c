@@ -192,12 +192,13 @@ static json_t *node_json(struct tree *tree, const struct buffer *path, const str
                          uint64_t after)
 {
     const struct tree_address at = {.path = path->data, .path_len = path->len};
-    json_t *json =
-        json_pack("{s:o, s:s, s:o, s:I, s:I, s:I, s:I, s:I, s:n, s:i}", "path",
-                  json_of_name(path->data, path->len), "kind", kind_of(attr), "mode",
-                  mode_json(attr), "uid", (json_int_t)attr->uid, "gid", (json_int_t)attr->gid,
-                  "version", (json_int_t)attr->version, "bytes", (json_int_t)attr->data_bytes,
-                  "changed_ms", (json_int_t)(attr->mtime_ns / 1000000), "data", "shown_bytes", 0);
+    int64_t mtime_ns = attr->kind == NODE_DIR ? attr->children_mtime_ns : attr->mtime_ns;
+    json_t *json = json_pack(
+        "{s:o, s:s, s:o, s:I, s:I, s:I, s:I, s:I, s:I, s:n, s:i}", "path",
+        json_of_name(path->data, path->len), "kind", kind_of(attr), "mode", mode_json(attr), "uid",
+        (json_int_t)attr->uid, "gid", (json_int_t)attr->gid, "version", (json_int_t)attr->version,
+        "bytes", (json_int_t)attr->data_bytes, "changed_ms", (json_int_t)(mtime_ns / 1000000),
+        "children_zxid", (json_int_t)attr->pzxid, "data", "shown_bytes", 0);
 
     put_children(tree, &at, after, attr, json);
     put_writer(tree, &at, json);

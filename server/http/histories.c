@@ -42,12 +42,12 @@ static size_t add_history(struct replica *replica, const struct tree_history *hi
 
     if (find_public_path(replica, history->ino, &path) &&
         public_log_read(replica->tree, &path, &log) == ERR_OK) {
-        (void)json_array_append_new(list, json_pack("{s:o, s:I, s:f, s:I, s:o}", "path",
-                                                    json_of_name(path.data, path.len), "bytes",
-                                                    (json_int_t)history->bytes, "bytes_max",
-                                                    (double)history->bytes_max, "since_ms",
-                                                    (json_int_t)(history->since_ns / 1000000),
-                                                    "changes", lines_json(&log)));
+        (void)json_array_append_new(
+            list,
+            json_pack("{s:o, s:I, s:f, s:I, s:o, s:b}", "path", json_of_name(path.data, path.len),
+                      "bytes", (json_int_t)history->bytes, "bytes_max", (double)history->bytes_max,
+                      "since_ms", (json_int_t)(history->since_ns / 1000000), "changes",
+                      lines_json(&log), "more", !log.is_complete || log.line_count > LINES_SHOWN));
     }
     public_log_done(&log);
     buffer_done(&path);

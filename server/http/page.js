@@ -19,8 +19,10 @@ const PRESENCES = { away: 'risk', connected: 'good', idle: 'soft' }; // in the o
 const PIN_NOBODY = ',';
 const HISTORY_PAGES = 20;
 const HOST_PAGES = 40;
+const CHILD_PAGES = 400;
+const RELIST_MS = 60 * 1000; // for the sizes and modes in a large directory
 const FOLDED_ROWS = 10;
-const UNFOLDED_ROWS = 2000;
+const UNFOLDED_ROWS = 2000; // for each click
 const CONTEXT_LINES = 3;
 const COMPARISONS_MAX = 4000000;
 const HIDDEN = '(not public)';
@@ -71,32 +73,78 @@ function make(tag, text, name) {
 
 function button(text, action, name) {
   const element = make('button', text, name);
-  element.addEventListener('click', action);
+  element.onclick = action; // update() can copy this, unlike a listener.
   return element;
 }
 
-const unfolded = new Set(); // the ids of the long tables that the user has opened
+const note = (text) => make('p', text, 'note');
 
-/** Shows rows as a table, a long one folded. A column is [title, function of a row that gives text or an element, class]. */
-function table(id, columns, rows, none) {
-  const place = byId(id);
-  const limit = unfolded.has(id) ? UNFOLDED_ROWS : FOLDED_ROWS;
-  const toggle = () => {
-    if (unfolded.delete(id)) place.scrollIntoView(); else unfolded.add(id);
-    table(id, columns, rows, none);
-  };
-  fillTable(place, columns, rows.slice(0, limit), none);
-  if (rows.length > limit && unfolded.has(id)) place.append(make('p', `Only the first ${number(limit)} are shown.`, 'soft'));
-  if (rows.length > FOLDED_ROWS) {
-    place.append(button(unfolded.has(id) ? 'Show fewer' : `Show ${number(rows.length - limit)} more`, toggle, 'fold'));
+/** Names each node by its kind and its key, and numbers those that are alike. */
+function byIdentity(nodes) {
+  const counts = new Map();
+  return new Map(nodes.map((node) => {
+    const name = `${node.nodeName} ${node.dataset?.key}`;
+    counts.set(name, (counts.get(name) ?? 0) + 1);
+    return [`${counts.get(name)} ${name}`, node];
+  }));
+}
+
+/** Makes a node of the page equal to a new one of its kind. */
+function assimilate(node, model) {
+  if (node.nodeType === Node.TEXT_NODE) {
+    if (node.data !== model.data) node.data = model.data;
+    return;
+  }
+  for (const name of node.getAttributeNames()) if (!model.hasAttribute(name)) node.removeAttribute(name);
+  for (const { name, value } of model.attributes) if (node.getAttribute(name) !== value) node.setAttribute(name, value);
+  node.onclick = model.onclick;
+  updateChildren(node, [...model.childNodes]);
+}
+
+function updateChildren(place, children) {
+  const present = byIdentity([...place.childNodes]);
+  const wanted = byIdentity(children);
+  for (const [identity, node] of present) if (!wanted.has(identity)) node.remove();
+  let next = place.firstChild;
+  for (const [identity, model] of wanted) {
+    const node = present.get(identity) ?? model;
+    if (node !== model) assimilate(node, model);
+    if (node === next) next = next.nextSibling; else place.insertBefore(node, next);
   }
 }
 
-function fillTable(place, columns, rows, none) {
-  if (rows.length === 0) {
-    place.replaceChildren(make('span', none, 'soft'));
-    return;
-  }
+/** Like replaceChildren, but keeps the nodes that stay, and so the user's focus, selection and scroll position. */
+function update(place, ...children) {
+  const focused = document.activeElement;
+  updateChildren(place, children.map((child) => child instanceof Node ? child : new Text(child)));
+  if (focused !== document.activeElement && focused?.isConnected) focused.focus({ preventScroll: true }); // Its row has moved.
+}
+
+const limits = new Map(); // the rows to show of each long table that the user has opened, by id
+
+/** Shows rows as a table, a long one folded. A column is [title, function of a row that gives text or an element, class].
+ * The notes follow the table. `isJoined` says that a row must not be folded away from the row before it. */
+function table(id, columns, rows, none, { notes = [], isJoined = () => false } = {}) {
+  const place = byId(id);
+  let limit = limits.get(id) ?? FOLDED_ROWS;
+  while (limit < rows.length && isJoined(rows[limit], rows[limit - 1])) limit++;
+  const rest = rows.length - limit;
+  const fold = (text, newLimit) => button(text, () => {
+    limits.set(id, newLimit);
+    table(id, columns, rows, none, { notes, isJoined });
+    if (newLimit < limit) place.scrollIntoView();
+  }, 'fold');
+  update(place, ...[
+    makeTable(columns, rows.slice(0, limit), none),
+    rest > 0 && fold(`Show ${number(Math.min(rest, UNFOLDED_ROWS))} more`, limit + UNFOLDED_ROWS),
+    limits.get(id) > FOLDED_ROWS && rows.length > FOLDED_ROWS && fold('Show fewer', FOLDED_ROWS),
+    rest > 0 && make('span', `${number(limit)} of ${number(rows.length)} are shown.`, 'soft'),
+    ...notes.filter(Boolean).map(note),
+  ].filter(Boolean));
+}
+
+function makeTable(columns, rows, none) {
+  if (rows.length === 0) return make('span', none, 'soft');
   const body = make('table');
   const head = body.appendChild(make('tr'));
   for (const [title, , name] of columns) head.append(make('th', title, name));
@@ -108,8 +156,15 @@ function fillTable(place, columns, rows, none) {
       const content = show(row);
       if (content) cell.append(content);
     }
+    line.dataset.key = row.id ?? line.firstChild.textContent;
   }
-  place.replaceChildren(body);
+  return body;
+}
+
+/** The first items of a list, and a note if it has more. */
+function firstOf(items, show, noun) {
+  const rest = items.length - FOLDED_ROWS;
+  return [...items.slice(0, FOLDED_ROWS).map(show), ...rest > 0 ? [note(`Not shown: ${counted(rest, noun)}. Run quorumctl rollout status /.`)] : []];
 }
 
 function shape(tag, attributes, text) {
@@ -148,21 +203,20 @@ function plot(id, status, first, second) {
   const x = (time) => width - (width - PLOT_LEFT) * (now - time) / PLOT_MS;
   const y = (value) => PLOT_BOTTOM - (PLOT_BOTTOM - PLOT_TOP) * value / top;
   const point = (value, i) => `${x(now - (past.length - 1 - i) * status.step_s * 1000)},${y(value)}`;
-  image.replaceChildren(...timeAxis(now, x, width), ...scale(top, y, width), ...[[first, 'a'], [second, 'b']].map(([at, name]) =>
+  update(image, ...timeAxis(now, x, width), ...scale(top, y, width), ...[[first, 'a'], [second, 'b']].map(([at, name]) =>
     shape('polyline', { class: name, points: past.map((step, i) => point(step[at], i)).join(' ') })));
 }
 
-const opener = (where, text) => button(text ?? where, async () => {
-  location.hash = encodeURIComponent(where);
-  await browse().catch(() => {}); // Without the node, the page may be too short to scroll that far.
-  byId('tree').scrollIntoView();
+const opener = (where, text) => button(text ?? where, () => {
+  const hash = `#${encodeURIComponent(where)}`;
+  if (location.hash === hash) followAddress(); else location.hash = hash;
 });
 const path = (row) => row.path === null ? HIDDEN : opener(row.path);
 
 function showHealth(text, name, reasons) {
   byId('health').className = name;
-  byId('state').textContent = text;
-  byId('reasons').replaceChildren(...reasons.map((reason) => make('li', reason)));
+  update(byId('state'), text);
+  update(byId('reasons'), ...reasons.map((reason) => make('li', reason)));
 }
 
 function showMembers(status) {
@@ -193,8 +247,8 @@ function showActivity(status) {
   const last = status.past.at(-1);
   plot('rate', status, 0, 1);
   plot('time', status, 2, 3);
-  byId('rates').textContent = last ? `now ${number(Math.round(last[0]))} and ${number(Math.round(last[1]))}` : '';
-  byId('times').textContent = last ? `now ${last[2]} and ${last[3]}` : '';
+  update(byId('rates'), last ? `now ${number(Math.round(last[0]))} and ${number(Math.round(last[1]))}` : '');
+  update(byId('times'), last ? `now ${last[2]} and ${last[3]}` : '');
 }
 
 let fleet = { hosts: [], unusedKeys: [], notes: [] }; // from the last answers of /hosts
@@ -239,8 +293,8 @@ function showFleet() {
   const since = (row) => `${dateTime(row.seen_ms).slice(0, 16)} UTC (${duration(shown.time_ms - row.seen_ms)})`;
   const state = (h) => h.connected ? 'connected' : `${presence(h)} since ${since(h)}`;
   const unusedKeys = matching(fleet.unusedKeys, (k) => `${k.key ?? ''} unused`);
-  byId('host-counts').replaceChildren(...hostCounts(fleet.hosts));
-  byId('host-notes').replaceChildren(...fleet.notes.map((note) => make('div', note)));
+  update(byId('host-counts'), ...hostCounts(fleet.hosts));
+  update(byId('host-notes'), ...fleet.notes.map((note) => make('div', note)));
   table('hosts', [
     ['host', (h) => h.name, 'text'],
     ['key', key, 'text'],
@@ -263,15 +317,31 @@ async function showHosts() {
   showFleet();
 }
 
-function showLists(status) {
-  const clients = new Map(status.sessions.map((session) => [session.id, session]));
-  const holder = (lock) => clients.get(lock.session)?.host || `session ${sessionId(lock.session)}`;
+function showLocks({ locks = [], more_locks: hasMore }) {
+  const hidden = locks.filter((l) => l.path === null).length;
+  const maker = (l) => l.maker?.match(/^(\S*) (\S*) (.*)$/) ?? [];
+  const state = (l) => l.kind === 'node' ? 'made' : l.waits ? 'waits' : 'holds';
   table('locks', [
     ['node', path, 'text'],
-    ['kind', (l) => l.kind],
-    ['state', (l) => l.waits ? 'waits' : 'holds'],
-    ['who', holder, 'text'],
-  ], status.locks ?? [], 'No locks are held.');
+    ['state', (l) => l.lapsed ? make('span', `${state(l)} (lapsed)`, 'risk') : state(l)],
+    ['kind', (l) => l.range ? `${l.kind} (${l.range})` : l.kind],
+    ['type', (l) => l.kind !== 'node' && (l.shared ? 'shared' : 'exclusive')],
+    ['since (UTC)', (l) => l.since_ms ? dateTime(l.since_ms) : 'unknown'],
+    ['host', (l) => maker(l)[1] ?? (l.host || `session ${sessionId(l.session)}`), 'text'],
+    ['user id', (l) => l.uid?.toString(), 'number'],
+    ['process', (l) => maker(l)[2] ?? l.pid?.toString(), 'number'],
+    ['program', (l) => maker(l)[3] ?? `${l.program} ${l.command ?? ''}`.trim(), 'text'],
+  ], locks.filter((l) => l.path !== null), hidden > 0 ? '' : 'No locks are held.', {
+    isJoined: (row, before) => row.path === before.path,
+    notes: [
+      hidden > 0 && `Not public: the locks of ${counted(hidden, 'node')}.`,
+      hasMore && 'The list is cut short here. Run quorumctl locks -r / for all of it.',
+    ],
+  });
+}
+
+function showLists(status) {
+  showLocks(status);
   table('sessions', [
     ['host', (s) => s.host || '(unknown)', 'text'],
     ['program', (s) => s.program, 'text'],
@@ -280,8 +350,7 @@ function showLists(status) {
     ['session', (s) => sessionId(s.id)],
     ['ephemeral nodes', (s) => number(s.ephemerals), 'number'],
     ['locks', (s) => number(s.locks), 'number'],
-  ], status.sessions, 'There are no clients.');
-  if (status.more) byId('sessions').append(make('p', 'Not all sessions and locks are listed here. Run quorumctl session ls.', 'soft'));
+  ], status.sessions, 'There are no clients.', { notes: [status.more && 'The list is cut short here. Run quorumctl session ls for all of it.'] });
   table('slow', [
     ['change', (c) => c.operation],
     ['node', (c) => c.path !== '/' && path(c), 'text'], // Changes of sessions name the root too.
@@ -369,7 +438,7 @@ function refusalBox(rollout) {
   }
   box.append(make('pre', first.output?.join('\n') ??
     'The reason may quote files that are not public. Run quorumctl rollout status to see it.'));
-  const runs = first.running_zxid ? `; it still runs zxid ${first.running_zxid}` : '';
+  const runs = first.version_zxid ? `; it still runs zxid ${first.version_zxid}` : '';
   const status = first.exit_status ? `exit status ${first.exit_status}` : 'no command ran';
   box.append(make('div', `${first.host}, ${dateTime(first.time_ms)} UTC: ${status}${runs}`, 'soft'));
   return box;
@@ -424,10 +493,10 @@ function showRollouts(status) {
   const count = ([state, name]) => [state, (r) => r[state] ? make('b', number(r[state]), name) : '', 'number'];
   const only = (r) => r.pin.only === PIN_NOBODY ? '(stages)' : r.pin.only || HIDDEN;
   const pin = (r) => r.pin && only(r);
-  byId('refusals').replaceChildren(...rollouts.filter((r) => r.refused > 0).map(refusalBox),
+  update(byId('refusals'), ...rollouts.filter((r) => r.refused > 0).map(refusalBox),
     ...rollouts.filter((r) => r.unhealthy > 0).map(unhealthyBox));
-  byId('deploys').replaceChildren(...rollouts.filter((r) => r.deploy).slice(0, FOLDED_ROWS).map((r) => deployBox(r, status.time_ms)),
-    ...rollouts.filter((r) => r.failed_deploy?.latest && !r.deploy).slice(0, FOLDED_ROWS).map(failureBox));
+  update(byId('deploys'), ...firstOf(rollouts.filter((r) => r.deploy), (r) => deployBox(r, status.time_ms), 'more deploy'),
+    ...firstOf(rollouts.filter((r) => r.failed_deploy?.latest && !r.deploy), failureBox, 'more failed deploy'));
   byId('has-rollouts').hidden = rollouts.length === 0;
   table('rollouts', [
     ['path', (r) => r.path === null ? '(other paths)' : opener(r.path), 'text'],
@@ -439,9 +508,9 @@ function showRollouts(status) {
   ], rollouts, '');
   showVersions(rollouts);
   const named = [...TROUBLES, ['waiting', 'risk'], ['away', 'soft']];
-  byId('missing').replaceChildren(...rollouts.flatMap((r) => named.flatMap(([state, name]) => missingHosts(r, state, name))),
-    ...rollouts.filter((r) => r.failed_deploy?.latest === false).slice(0, FOLDED_ROWS)
-      .map((r) => make('p', `${r.path}, an earlier deploy failed: ${failureText(r)}`, 'soft')));
+  update(byId('missing'), ...rollouts.flatMap((r) => named.flatMap(([state, name]) => missingHosts(r, state, name))),
+    ...firstOf(rollouts.filter((r) => r.failed_deploy?.latest === false),
+      (r) => make('p', `${r.path}, an earlier deploy failed: ${failureText(r)}`, 'soft'), 'more earlier failure'));
 }
 
 /** Splits the writer of a change or a node into host, user id and program. */
@@ -452,7 +521,8 @@ function historyBlock(history) {
   const name = (c) => c.to === undefined ? opener(c.path) : opener(c.to, `${c.path} \u2192 ${c.to}`);
   block.appendChild(make('h3')).append(opener(history.path),
     make('span', `${bytes(history.bytes)} of ${bytes(history.bytes_max)}, since ${dateTime(history.since_ms)}`, 'soft'));
-  fillTable(block.appendChild(make('div', undefined, 'scroll')), [
+  block.dataset.key = history.path;
+  block.appendChild(make('div', undefined, 'scroll')).append(makeTable([
     ['time', (c) => dateTime(c.time_ms)],
     ['zxid', (c) => c.zxid.toString(), 'number'],
     ['host', (c) => writer(c)[0], 'text'],
@@ -461,7 +531,8 @@ function historyBlock(history) {
     ['change', (c) => c.event],
     ['path', name, 'text'],
     ...history.changes.some((c) => c.note) ? [['note', (c) => c.note, 'text']] : [],
-  ], history.changes, 'No recent change is public.');
+  ], history.changes, 'No recent change is public.'));
+  if (history.more) block.append(note(`Older changes are not shown. Run quorumctl log ${history.path}.`));
   return block;
 }
 
@@ -475,7 +546,7 @@ async function showHistories() {
   }
   if (after !== undefined) blocks.push(make('p', `Only the first ${blocks.length} directories are shown.`, 'soft'));
   byId('has-histories').hidden = blocks.length === 0;
-  byId('histories').replaceChildren(...blocks);
+  update(byId('histories'), ...blocks);
 }
 
 let shown = null; // the last answer
@@ -491,8 +562,8 @@ async function refresh() {
   const { state, reasons } = status.health;
   shown = status;
   showHealth(...STATES[state], [status.refusal, ...reasons.map((reason) => reason.text)].filter(Boolean));
-  byId('facts').textContent = `replica ${status.replica}, ${number(status.nodes)} nodes, ` +
-    `${bytes(status.data_bytes)}, connections: ${number(status.connections)}, version ${status.version}`;
+  update(byId('facts'), `replica ${status.replica}, ${number(status.nodes)} nodes, ` +
+    `${bytes(status.data_bytes)}, connections: ${number(status.connections)}, version ${status.version}`);
   document.title = `${state === 'works' && !status.rollouts.some(needsHelp) ? '' : '! '}quorumfs ${status.replica}`;
   showMembers(status);
   showSpace(status);
@@ -510,7 +581,7 @@ function showWay(where) {
     if (i > 0) way.push('/');
     way.push(opener(`/${parts.slice(0, i + 1).join('/')}`, part));
   });
-  byId('way').replaceChildren(...way);
+  update(byId('way'), ...way);
 }
 
 /** Compares two lists of lines by their longest common subsequence. Returns [mark, line] for each; a mark is ' ', '-' or '+'. */
@@ -564,11 +635,11 @@ function difference(node) {
   const isWhole = (version) => version.data !== null && version.shown_bytes === version.bytes;
   const title = make('h3', 'Last difference');
   title.append(make('span', `zxid ${change.zxid}, ${dateTime(change.time_ms)} UTC, ${writerText(change)}`, 'soft'));
-  const note = (text) => [title, make('span', text, 'soft')];
-  if (change.is_new) return note('This change gave the file its name.');
-  if (change.data === undefined) return note('The earlier version is not public, or no longer in the history.');
-  if (!isWhole(node) || !isWhole(change)) return note('The file is binary or too large for this page. Run quorumctl diff.');
-  return change.data === node.data ? note('The content stayed the same.') : [title, differenceBlock(change.data, node.data)];
+  const remark = (text) => [title, make('span', text, 'soft')];
+  if (change.is_new) return remark('This change gave the file its name.');
+  if (change.data === undefined) return remark('The earlier version is not public, or no longer in the history.');
+  if (!isWhole(node) || !isWhole(change)) return remark('The file is binary or too large for this page. Run quorumctl diff.');
+  return change.data === node.data ? remark('The content stayed the same.') : [title, differenceBlock(change.data, node.data)];
 }
 
 const isDirectory = (node) => node.kind === 'directory' || node.total.nodes > 0 || node.total.is_partial;
@@ -578,19 +649,38 @@ const size = (node) => isUnknown(node) ? 'unknown' : atLeast(node, bytes(node.to
 
 /** The limits of a directory's own quota, with the share that is used. */
 function quota(node) {
-  const limits = [[node.total.bytes, node.quota?.bytes_max, bytes], [node.total.nodes, node.quota?.nodes_max, (max) => counted(max, 'node')]]
+  const bounds = [[node.total.bytes, node.quota?.bytes_max, bytes], [node.total.nodes, node.quota?.nodes_max, (max) => counted(max, 'node')]]
     .filter(([, max]) => max > 0);
-  const text = limits.map(([used, max, format]) => `${Math.floor(100 * used / max)}\u00a0% of ${format(max)}`).join(', ');
-  return text && make('span', text, limits.some(([used, max]) => used >= 0.9 * max) ? 'risk' : '');
+  const text = bounds.map(([used, max, format]) => `${Math.floor(100 * used / max)}\u00a0% of ${format(max)}`).join(', ');
+  return text && make('span', text, bounds.some(([used, max]) => used >= 0.9 * max) ? 'risk' : '');
+}
+
+/** Removes empty names, `.` and `..`. Returns null if the path leaves the tree. */
+function plainPath(text) {
+  const names = [];
+  for (const name of text.split('/')) {
+    if (name === '..' && names.length === 0) return null;
+    if (name === '..') names.pop(); else if (name !== '' && name !== '.') names.push(name);
+  }
+  return `/${names.join('/')}`;
+}
+
+/** An absolute target is a path on the hosts, whose mount points the replica does not know. */
+function linkTarget(node) {
+  if (node.data === null) return HIDDEN;
+  const where = !node.data.startsWith('/') && plainPath(`${node.path}/../${node.data.replaceAll('\\', '\\x5c')}`);
+  return where ? opener(where, node.data) : `${node.data} (a path on each host)`;
 }
 
 function nodeFacts(node) {
   return [
+    ['link to', node.kind === 'link' && linkTarget(node)],
     ['owner', `${node.uid}:${node.gid}`],
     ['mode', node.mode],
     ['size', node.total.nodes > 0 ? `${size(node)} in ${atLeast(node, counted(node.total.nodes, 'node'))}` : size(node)],
     ['quota', quota(node)],
     ['version', (!isDirectory(node) || node.bytes > 0) && number(node.version)],
+    ['modified', `${dateTime(node.changed_ms)} UTC`],
     ['last writer', node.writer && `${writerText(node)}, ${dateTime(node.written_ms)} UTC`],
   ].filter(([, value]) => value).map(([title, value]) => {
     const fact = make('div');
@@ -600,9 +690,19 @@ function nodeFacts(node) {
   });
 }
 
-function showChildren(node) {
+let browsed = null; // what the tree shows: { where, node, children, isCut, listedMs, listedZxid }
+
+function showChildren() {
+  const { node, children, isCut } = browsed;
+  const filter = byId('child-filter');
+  const part = filter.value.toLowerCase();
+  filter.hidden = children.length <= FOLDED_ROWS && part === '';
+  if (node.error) {
+    table('children', [], [], `${browsed.where}: ${node.error}`);
+    return;
+  }
   const below = node.path === '/' ? '/' : `${node.path}/`;
-  const none = node.is_readable ? 'This directory is empty.' : 'The children of this node are not public.';
+  const none = children.length > 0 ? 'No name matches.' : node.is_readable ? 'This directory is empty.' : 'The children of this node are not public.';
   table('children', [
     ['name', (c) => opener(below + c.name, c.name), 'text'],
     ['kind', (c) => c.kind],
@@ -610,39 +710,68 @@ function showChildren(node) {
     ['mode', (c) => c.mode],
     ['size', size, 'number'],
     ['nodes', (c) => isDirectory(c) && !isUnknown(c) && atLeast(c, number(c.total.nodes)), 'number'],
-    ...node.children.some(quota) ? [['quota', quota, 'text']] : [],
-  ], node.children.sort((a, b) => compareNames(a.name, b.name)), isDirectory(node) ? none : '');
-  if (node.after) byId('children').append(make('p', `This page lists only ${node.children.length} of the children.`, 'soft'));
+    ...children.some(quota) ? [['quota', quota, 'text']] : [],
+  ], children.filter((c) => c.name.toLowerCase().includes(part)), isDirectory(node) ? none : '',
+  { notes: [isCut && `This page lists only ${number(children.length)} of the children. Run quorumctl ls for all of them.`] });
 }
 
-function showNode(where, node) {
-  const data = byId('data');
-  data.hidden = node.error !== undefined || !node.bytes;
-  byId('node').replaceChildren(...node.error ? [] : nodeFacts(node));
-  byId('difference').replaceChildren(...node.last_change ? difference(node) : []);
-  if (node.error) {
-    table('children', [], [], `${where}: ${node.error}`);
-    return;
-  }
-  data.textContent = node.data ?? `${number(node.bytes)} bytes, not shown: the data is binary or not public`;
-  if (node.data !== null && node.shown_bytes < node.bytes) {
-    data.append(make('p', `Only the first ${number(node.shown_bytes)} of ${number(node.bytes)} bytes are shown.`, 'soft'));
-  }
-  showChildren(node);
+function showNode(node) {
+  const isLink = node.kind === 'link';
+  const isCut = node.data !== null && node.shown_bytes < node.bytes;
+  byId('data').hidden = node.error !== undefined || !node.bytes || isLink;
+  update(byId('node'), ...node.error ? [] : nodeFacts(node));
+  update(byId('difference'), ...node.last_change && !isLink ? difference(node) : []);
+  if (node.error) return;
+  update(byId('data'), node.data ?? `${number(node.bytes)} bytes, not shown: the data is binary or not public`,
+    ...isCut ? [note(`Only the first ${number(node.shown_bytes)} of ${number(node.bytes)} bytes are shown.`)] : []);
 }
 
-let browsed = ''; // what the tree shows; drawing it again would lose the user's selection
+/** The path in the page's address. */
+function addressedPath() {
+  const text = new URLSearchParams(`path=${location.hash.slice(1).replace(/[+&]/g, encodeURIComponent)}`).get('path');
+  return plainPath(text) ?? text;
+}
+
+/** Reads the pages after the first. The replica lists children in the order of a hash, so only all pages can be sorted. */
+async function listChildren(where, node) {
+  const pages = [node];
+  while (pages.at(-1).after && pages.length < CHILD_PAGES && where === addressedPath()) {
+    pages.push(await ask(`tree?path=${encodeURIComponent(where)}&after=${pages.at(-1).after}`));
+  }
+  const children = pages.flatMap((page) => page.children ?? []).sort((a, b) => compareNames(a.name, b.name));
+  return { children, isCut: Boolean(pages.at(-1).after || pages.at(-1).error), listedMs: Date.now() };
+}
+
+/** A large directory that keeps changing is read again after a millisecond for each child. */
+function isListed(where, node) {
+  if (browsed?.where !== where || !node.after || !browsed.node.after) return false;
+  const age = Date.now() - browsed.listedMs;
+  return age < RELIST_MS && (node.children_zxid === browsed.listedZxid || age < browsed.children.length);
+}
+
+let isAddressNew = location.hash !== ''; // the tree has not been scrolled into view for it yet
 
 async function browse() {
-  const { hash } = location;
-  const where = new URLSearchParams(`path=${hash.slice(1).replace(/[+&]/g, encodeURIComponent)}`).get('path') || '/';
+  const where = addressedPath();
   const node = await ask(`tree?path=${encodeURIComponent(where)}`);
-  const answer = JSON.stringify([where, node]);
-  if (hash === location.hash && answer !== browsed) {
-    browsed = answer;
-    showWay(where);
-    showNode(where, node);
+  const listing = isListed(where, node) ? browsed : { ...await listChildren(where, node), listedZxid: node.children_zxid };
+  if (where !== addressedPath()) return;
+  if (where !== browsed?.where) {
+    byId('child-filter').value = '';
+    limits.delete('children');
   }
+  const hasNewList = listing !== browsed;
+  browsed = { ...listing, where, node };
+  showWay(where);
+  showNode(node);
+  if (hasNewList) showChildren();
+  if (isAddressNew) byId('tree').scrollIntoView(); // Without the node, the page may be too short to scroll that far.
+  isAddressNew = false;
+}
+
+function followAddress() {
+  isAddressNew = true;
+  browse().catch(() => {}); // The next refresh tries again.
 }
 
 async function keepFresh() {
@@ -650,6 +779,7 @@ async function keepFresh() {
 }
 
 byId('host-filter').addEventListener('input', showFleet);
-window.addEventListener('hashchange', () => browse().catch(() => {})); // The next refresh tries again.
+byId('child-filter').addEventListener('input', showChildren);
+window.addEventListener('hashchange', followAddress);
 window.addEventListener('resize', () => shown && showActivity(shown));
 keepFresh();

@@ -11,6 +11,8 @@
 #include "common/node/versions.h"
 #include "server/http/answer.h"
 
+#define SCANS_MAX 4u /* one call of tree_history_log reads only a few hundred entries */
+
 enum err public_check_listable(struct tree *tree, const uint8_t *path, size_t len, uint64_t zxid)
 {
     const struct tree_address at = {.path = path, .path_len = len != 0 ? len : 1, .zxid = zxid};
@@ -44,6 +46,11 @@ static size_t add_path(const struct public_log *log, struct node_name below, uin
     return 0;
 }
 
+static bool has_room(const struct public_log *log)
+{
+    return log->count < PUBLIC_LOG_CHANGES_MAX && log->examined < PUBLIC_LOG_EXAMINED_MAX;
+}
+
 /* A rename with one hidden path becomes a removal or a creation. */
 static bool add_change(void *arg, const struct tree_logged *logged)
 {
@@ -74,7 +81,8 @@ static bool add_change(void *arg, const struct tree_logged *logged)
     } else {
         buffer_done(text);
     }
-    return ++log->examined < PUBLIC_LOG_CHANGES_MAX;
+    log->examined++;
+    return has_room(log);
 }
 
 /* The history lists the newest log entry first, but the changes of one entry oldest first. */
@@ -114,10 +122,12 @@ enum err public_log_read(struct tree *tree, const struct buffer *path, struct pu
     const struct node_name below = path_below(path, dir_len);
     out->tree = tree;
     out->dir = (struct node_name){.len = dir_len, .bytes = path->data};
-    bool is_complete = tree_history_log(tree, &history, below, &cursor, add_change, out);
+    for (unsigned i = 0; i < SCANS_MAX && !out->is_complete && has_room(out); i++) {
+        out->is_complete = tree_history_log(tree, &history, below, &cursor, add_change, out);
+    }
     order_newest_first(out, (const char *)path->data, changes);
     err = log_lines_make(changes, out->count, /* joins */ true, &out->lines, &out->line_count);
-    if (err == ERR_OK && !is_complete && out->line_count > 1) {
+    if (err == ERR_OK && !out->is_complete && out->line_count > 1) {
         /* The oldest line might lack the first steps of its save. */
         memmove(out->lines, out->lines + 1, --out->line_count * sizeof *out->lines);
     }

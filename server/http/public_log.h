@@ -10,14 +10,15 @@
 #include "common/node/log_lines.h"
 #include "server/tree/nodes/history.h"
 
-#define PUBLIC_LOG_CHANGES_MAX \
-    48u /* changes examined, including hidden ones; one save takes about five */
+#define PUBLIC_LOG_CHANGES_MAX  48u   /* public changes; one save takes about five */
+#define PUBLIC_LOG_EXAMINED_MAX 1024u /* changes, including hidden ones */
 
 /* Must start zeroed. */
 struct public_log {
     struct log_line *lines; /* oldest first */
     size_t line_count;
     size_t examined;
+    bool is_complete; /* the history has no older change */
     /* Private. */
     struct tree *tree;
     struct node_name dir; /* the history's directory; empty for the root */

@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/text.h"
 #include "common/host/prometheus.h"
@@ -225,9 +226,9 @@ static bool add_page(struct rollout_survey *survey, struct replica *replica)
     return survey->after == 0;
 }
 
-/* Returns true if it had to read the history. A path without a failure needs that only after a change. */
-static bool add_failed_deploy(const struct rollout_survey *survey, struct replica *replica,
-                              const char *key, json_t *row)
+/* Returns the number of changes that it has read. A path without a failure needs reading only after a change. */
+static size_t add_failed_deploy(const struct rollout_survey *survey, struct replica *replica,
+                                const char *key, json_t *row)
 {
     const json_t *last = json_object_get(survey->result, key);
     struct public_log log = {.lines = NULL};
@@ -236,7 +237,7 @@ static bool add_failed_deploy(const struct rollout_survey *survey, struct replic
     if (key[0] == '\0' || (json_is_null(json_object_get(last, "failed_deploy")) &&
                            number_of(last, "zxid") == number_of(row, "zxid"))) {
         (void)json_object_set_new(row, "failed_deploy", json_null());
-        return false;
+        return 0;
     }
     if (text_unescape(&path, key, strlen(key)) == ERR_OK &&
         buffer_printf(&path, "%s", "") == ERR_OK &&
@@ -245,7 +246,21 @@ static bool add_failed_deploy(const struct rollout_survey *survey, struct replic
     }
     public_log_done(&log);
     buffer_done(&path);
-    return true;
+    return MAX(log.examined, PUBLIC_LOG_CHANGES_MAX);
+}
+
+/* A host reports the zxid at which it has read its files. The page names a version by the zxid of its change instead. */
+static void name_running_versions(struct tree *tree, const struct buffer *path, json_t *refusals,
+                                  size_t *reads)
+{
+    for (size_t i = 0; i < json_array_size(refusals); i++) {
+        json_t *refusal = json_array_get(refusals, i);
+        uint64_t zxid = (uint64_t)number_of(refusal, "running_zxid");
+        json_t *versions = public_log_versions_json(tree, path, &zxid, zxid != 0 ? 1 : 0, reads);
+        add_number(refusal, "version_zxid",
+                   (uint64_t)number_of(json_array_get(versions, 0), "zxid"));
+        json_decref(versions);
+    }
 }
 
 /* Returns the number of changes that it has read. */
@@ -264,6 +279,7 @@ static size_t add_versions(struct replica *replica, const char *key, json_t *row
     if (zxids != NULL && count != 0 && text_unescape(&path, key, strlen(key)) == ERR_OK) {
         (void)json_object_set_new(
             row, "versions", public_log_versions_json(replica->tree, &path, zxids, count, &reads));
+        name_running_versions(replica->tree, &path, json_object_get(row, "refusals"), &reads);
     }
     buffer_done(&path);
     free(zxids);
@@ -282,7 +298,7 @@ static bool advance(struct rollout_survey *survey, struct replica *replica)
     for (size_t reads = 0; survey->next_row != NULL && reads < CHANGES_PER_PAGE;) {
         const char *key = json_object_iter_key(survey->next_row);
         json_t *row = json_object_iter_value(survey->next_row);
-        reads += add_failed_deploy(survey, replica, key, row) ? PUBLIC_LOG_CHANGES_MAX : 0;
+        reads += add_failed_deploy(survey, replica, key, row);
         reads += add_versions(replica, key, row);
         survey->next_row = json_object_iter_next(survey->partial, survey->next_row);
     }

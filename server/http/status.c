@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The data of the status page, as JSON: the state of this replica, the members, the last minutes, sessions, locks,
- * slow changes, large directories, rollouts. Long lists are truncated, and `more` is then set.
+ * slow changes, large directories, rollouts. Long lists are truncated, and `more` or `more_locks` is then set.
  *
  * Also the health checks for load balancers and supervisors. Without a majority a replica still answers reads, which
  * may be stale, but accepts no change.
@@ -20,12 +20,12 @@
 #include "server/ensemble/reconfig.h"
 #include "server/ensemble/space.h"
 #include "server/http/answer.h"
+#include "server/http/lock_table.h"
 #include "server/http/rollout_survey.h"
 #include "server/http/time_series.h"
 #include "server/native/native.h"
 
 #define SESSIONS_SHOWN 200u
-#define LOCKS_SHOWN    200u
 
 /* ---- health and members ---- */
 
@@ -129,7 +129,7 @@ static json_t *time_series_json(const struct time_series *series)
     return list;
 }
 
-/* ---- sessions and their locks ---- */
+/* ---- sessions ---- */
 
 /* Formats a session id in hexadecimal, with the prefix 0x. Users copy the id to quorumctl. Without the prefix,
  * quorumctl would read the id as a decimal number. */
@@ -155,31 +155,6 @@ static bool add_session(void *arg, const struct tree_session *session)
     return !list->has_more;
 }
 
-struct lock {
-    uint64_t session;
-    uint64_t ino;
-    enum lock_space space;
-    bool waits;
-};
-
-struct lock_list {
-    struct lock lock[LOCKS_SHOWN];
-    size_t count;
-    bool has_more;
-    uint64_t session; /* the session whose locks are being listed */
-};
-
-static bool add_lock(void *arg, uint64_t ino, enum lock_space space, bool waits)
-{
-    struct lock_list *list = arg;
-
-    list->has_more = list->count == LOCKS_SHOWN;
-    if (!list->has_more) {
-        list->lock[list->count++] = (struct lock){list->session, ino, space, waits};
-    }
-    return !list->has_more;
-}
-
 /* Address and read count are known only for clients connected to this replica. */
 static json_t *session_json(struct replica *replica, const struct tree_session *from)
 {
@@ -201,39 +176,19 @@ static json_t *session_json(struct replica *replica, const struct tree_session *
     return json;
 }
 
-static json_t *locks_json(struct replica *replica, const struct lock_list *locks)
-{
-    json_t *list = json_array();
-
-    for (size_t i = 0; i < locks->count; i++) {
-        const struct lock *lock = &locks->lock[i];
-        const char *other = lock->space == LOCK_RANGE ? "fcntl" : "lock";
-        (void)json_array_append_new(
-            list, json_pack("{s:o, s:s, s:o, s:b}", "path", json_of_path(replica, lock->ino),
-                            "kind", lock->space == LOCK_FLOCK ? "flock" : other, "session",
-                            session_id_json(lock->session), "waits", lock->waits));
-    }
-    return list;
-}
-
 static void put_sessions(struct replica *replica, json_t *to)
 {
     struct session_list *sessions = calloc(1, sizeof(*sessions));
-    struct lock_list *locks = calloc(1, sizeof(*locks));
     json_t *list = json_array();
 
-    if (sessions != NULL && locks != NULL) {
+    if (sessions != NULL) {
         tree_sessions(replica->tree, 0, add_session, sessions);
         for (size_t i = 0; i < sessions->count; i++) {
-            locks->session = sessions->session[i].id;
             (void)json_array_append_new(list, session_json(replica, &sessions->session[i]));
-            tree_locks_of_session(replica->tree, locks->session, add_lock, locks);
         }
-        (void)json_object_set_new(to, "locks", locks_json(replica, locks));
-        (void)json_object_set_new(to, "more", json_boolean(sessions->has_more || locks->has_more));
+        (void)json_object_set_new(to, "more", json_boolean(sessions->has_more));
     }
     (void)json_object_set_new(to, "sessions", list);
-    free(locks);
     free(sessions);
 }
 
@@ -310,5 +265,6 @@ enum err answer_status(const struct question *question, struct answer *answer)
     (void)json_object_set_new(json, "large", large_json(replica));
     (void)json_object_set_new(json, "rollouts", rollout_survey_json(question->survey));
     put_sessions(replica, json);
+    lock_table_put(replica, json);
     return answer_json(answer, json);
 }

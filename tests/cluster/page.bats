@@ -1,13 +1,15 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The status page in Chromium. SHOTS=FOLDER saves screenshots, and HOSTS=997 makes 1,000 hosts.
+# The status page in Chromium. SHOTS=FOLDER saves screenshots, and HOSTS=997 makes 1,000 hosts, and FILES=20000 a
+# larger directory.
 #
 # shellcheck disable=SC2016 # other shells expand these commands
 #
 # bats file_tags=large
 
 load ../lib/cluster
+load ../lib/cut
 
 # Without a slash, a blank or a comma, so that it can name both a file and a host.
 export HTML='<img>&lt;"+%41'
@@ -105,6 +107,87 @@ tree_has() { curl -sfG --data-urlencode "path=$1" "http://${HTTP[1]}/tree" | is_
     rm "$T/slow"
     curl -sf "http://${HTTP[1]}/metrics" | grep 'deploy_abandoned{.*/config/app.*} 1$'
     not grep sesame <(curl -sf "http://${HTTP[1]}/"{status,histories})
+}
+
+# lock_files COUNT PREFIX: starts a program that holds an flock on each of so many files, and waits for that.
+lock_files()
+{
+    rm -f "$T/holds"
+    in_background python3 -IS -c 'import fcntl, os, signal, sys
+for i in range(int(sys.argv[2])):
+    fcntl.flock(os.open(sys.argv[3] + (str(i) if sys.argv[2] != "1" else ""), os.O_CREAT | os.O_RDWR, 0o644), fcntl.LOCK_EX)
+open(sys.argv[1], "w").close()
+signal.pause()' "$T/holds" "$@"
+    wait_for 120 test -e "$T/holds"
+}
+
+has_locks() { gives ".locks | length == $2" ctl 1 --json locks "$1"; }
+
+@test "an operator finds locks, files, links and versions, keeps focus and selection, and can read all text" {
+    give_http_ports 1
+    start_ensemble 1
+    umask 022
+    OPTIONS='-o name=web1' mount_tree a
+    OPTIONS='-o name=web2' mount_tree b
+    mount_for_cut web3
+    ctl 1 create --dir --lifetime lock /locks
+    mkdir "$T/a/"{many,closed,unlisted}
+    chmod 700 "$T/a/closed"
+    chmod 711 "$T/a/unlisted"
+    install -m 600 /dev/null "$T/a/private"
+    seq -f "$T/a/many/file%.0f" 0 $((${FILES:-1100} - 1)) | xargs -P 8 -n 150 touch
+    echo old >"$T/a/old"
+    touch -d '2001-02-03 04:05:06 UTC' "$T/a/old"
+
+    ctl 1 history --create /edits
+    ln -s ../old "$T/a/edits/link"
+    mkdir -m 700 "$T/a/edits/closed"
+    for i in {0..9}; do echo public >"$T/a/edits/file$i"; done
+    for i in {1..30}; do echo secret >"$T/a/edits/closed/new" && mv "$T/a/edits/closed/"{new,file}; done
+
+    # After the rollback, the host has read its file at a later zxid than that of any change to it.
+    ctl 1 history --create /service
+    ctl 1 create /service/conf good
+    start_ctl 1 watch --name web1 --exec '! grep bad "$QUORUMFS_FILE"' /service/conf
+    ctl 1 rollout wait -w 60 -n 1 /service/conf
+    echo bad >"$T/conf"
+    not ctl 1 deploy "$T/conf" /service/conf
+    ctl 1 set /service/conf 'bad too'
+
+    lock_files 12 "$T/a/other"
+    lock_files 1 "$T/web3/idle"
+    cut_off web3
+    printf 'mkdir "$1" && sleep 1000\n' >"$T/nightly"
+    in_background setsid sh "$T/nightly" "$T/b/locks/job"
+    local jobs=("-$!") name
+    for name in closed/sesame unlisted/sesame private wanted; do
+        in_background setsid flock "$T/a/$name" sleep 1000
+        jobs+=("-$!")
+        wait_for 20 has_locks "/$name" 1
+    done
+    in_background flock -s "$T/b/wanted" cat
+    wait_for 20 has_locks /wanted 2
+    wait_for 20 ctl 1 stat /locks/job
+    run timeout 400 python3 -B tests/cluster/page_operator.py "http://${HTTP[1]}/" "$T" "${FILES:-1100}" 3>&- 8>&-
+    curl -sf "http://${HTTP[1]}/status" >"$T/status"
+    mend web3
+    kill -- "${jobs[@]}"
+    echo "$output"
+    [ "$status" = 0 ]
+    is_true '.locks | map(select(.path == null)) == [{path: null}, {path: null}, {path: null}]' "$T/status"
+}
+
+@test "the page cuts a long list of locks, says so, and keeps the one with a waiter" {
+    give_http_ports 1
+    start_ensemble 1
+    umask 022
+    mount_tree a
+    lock_files "${LOCKS:-520}" "$T/a/file"
+    local last=/file$((${LOCKS:-520} - 1))
+    in_background flock "$T/a$last" true
+    wait_for 20 has_locks "$last" 2
+    curl -sf "http://${HTTP[1]}/status" |
+        is_true '.more_locks and (.locks[:2] | map([.path, .waits])) == [[$last, false], [$last, true]]' --arg last "$last"
 }
 
 @test "the page gets no writer, earlier version or size that is not public" {
