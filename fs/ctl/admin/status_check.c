@@ -4,11 +4,16 @@
  */
 #include "fs/ctl/admin/status_check.h"
 
+#include <signal.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/text.h"
+#include "fs/ctl/admin/status_host.h"
 #include "fs/ctl/core/rollout_table.h"
 #include "fs/ctl/core/when.h"
 
@@ -17,6 +22,13 @@
 #define SNAPSHOT_S_MAX (2 * DAY_S) /* one night may fail */
 #define PIN_S_MAX      DAY_S       /* an older pin of `rollout only` is probably forgotten */
 #define DISK_FREE_PART 10u         /* a disk is filling if less than this part is free */
+#define LOSS_S_MAX \
+    (2 * 3600) /* a lost write is a warning for so long that an hourly check sees it */
+
+/* NRPE gives up after 10 s. The alarm bounds the sum of all steps, and any that has no timeout. */
+#define MOUNTS_MS  2000u
+#define REQUEST_MS 4000u
+#define ALARM_S    7u
 
 /* The numbers are the exit statuses of the Monitoring Plugins. */
 enum verdict {
@@ -104,6 +116,51 @@ static void check_backups(struct findings *findings, const Wire__Backups *backup
     }
 }
 
+static void check_histories(struct findings *findings, const Wire__Status *status, int64_t now_s)
+{
+    const Wire__History *history = status->short_history;
+
+    if (history == NULL) {
+        return;
+    }
+    uint64_t span_s = (uint64_t)MAX(now_s - history->since_ns / NS_PER_S, 1);
+    add(findings, VERDICT_WARNING, "its size limit has cut the history of %s from %s to %s",
+        history->path.len != 0 ? ESCAPED(history->path) : "a closed directory",
+        when_format_duration(history->keep_ms).text, text_of_ms(span_s * 1000).text);
+    if (status->short_histories > 1) {
+        add(findings, VERDICT_WARNING, "%u histories are that short", status->short_histories);
+    }
+}
+
+/* ---- this host ---- */
+
+static void check_mounts(struct findings *findings, const struct host_status *host, int64_t now_s)
+{
+    for (size_t i = 0; i < host->mounts.count; i++) {
+        const struct host_mount *mount = &host->mounts.items[i];
+        if (!host_mount_works(mount)) {
+            add(findings, VERDICT_WARNING, "the mount %s does not work: %s", ctl_quote(mount->path),
+                mount->state);
+        }
+        if (mount->lost_write_s > now_s - LOSS_S_MAX) {
+            add(findings, VERDICT_WARNING, "the mount %s has lost a write at %s",
+                ctl_quote(mount->path),
+                when_format(MIN(mount->lost_write_s, now_s) * NS_PER_S).text);
+        }
+    }
+}
+
+/* A caller without a key asks through a mount, so it cannot even connect in an outage. */
+static bool has_outage(const struct host_status *host)
+{
+    for (size_t i = 0; i < host->mounts.count; i++) {
+        if (strcmp(host->mounts.items[i].state, "no replica") == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- the hosts ---- */
 
 /* The paths that have one kind of trouble. */
@@ -156,15 +213,15 @@ static void check_rollouts(struct findings *findings, struct ctl *ctl, int64_t n
 
 /* ---- the command ---- */
 
-static void check_all(struct findings *findings, struct ctl *ctl)
+/* Returns NULL after a finding that says why there is no status. */
+static const Wire__Status *fetch_status(struct findings *findings, struct ctl *ctl)
 {
-    int64_t now_s = clock_realtime_ns() / NS_PER_S;
     Wire__Answer *answer = NULL;
     enum err err = ctl_fetch(ctl, REQUEST_STATUS(), &answer);
 
     if (err != ERR_OK && ctl->last_health != NULL) {
         add(findings, VERDICT_CRITICAL, "%s", summary_of(ctl->last_health->status->health));
-        return;
+        return NULL;
     }
     if (err == ERR_OK && (answer->status == NULL || answer->status->health == NULL)) {
         err = ERR_MALFORMED;
@@ -176,30 +233,65 @@ static void check_all(struct findings *findings, struct ctl *ctl)
             err == ERR_TIMEOUT || err == ERR_NO_LEADER ? VERDICT_CRITICAL : VERDICT_UNKNOWN, "%.*s",
             (int)why.len, (const char *)why.data);
         buffer_done(&why);
+        return NULL;
+    }
+    return answer->status;
+}
+
+static void check_all(struct findings *findings, struct ctl *ctl,
+                      const struct client_options *options, const struct host_status *host)
+{
+    int64_t now_s = clock_realtime_ns() / NS_PER_S;
+    const Wire__Status *status = NULL;
+
+    if (ctl_connect_as(ctl, options)) {
+        status = fetch_status(findings, ctl);
+    } else {
+        add(findings, has_outage(host) ? VERDICT_CRITICAL : VERDICT_UNKNOWN,
+            "cannot ask a replica; 'quorumctl status' has the reason");
+    }
+    if (status != NULL) {
+        check_health(findings, status);
+    }
+    check_mounts(findings, host, now_s);
+    if (status == NULL) {
         return;
     }
-    check_health(findings, answer->status);
-    check_disks(findings, answer->status->health);
-    check_backups(findings, answer->status->backups, now_s);
+    check_disks(findings, status->health);
+    check_backups(findings, status->backups, now_s);
+    check_histories(findings, status, now_s);
     if (findings->verdict != VERDICT_CRITICAL) {
         check_rollouts(findings, ctl, now_s);
     }
     if (findings->verdict == VERDICT_OK) {
         add(findings, VERDICT_OK, "works; last snapshot %s",
-            when_format((int64_t)answer->status->backups->saved_s * NS_PER_S).text);
+            when_format((int64_t)status->backups->saved_s * NS_PER_S).text);
     }
+}
+
+static void on_alarm(int number)
+{
+    static const char line[] =
+        "QUORUMFS UNKNOWN - no answer in time; 'quorumctl status' has the reason\n";
+
+    (void)number;
+    (void)!write(STDOUT_FILENO, line, sizeof line - 1);
+    _exit(VERDICT_UNKNOWN);
 }
 
 enum ctl_exit status_check(struct ctl *ctl, const struct client_options *options)
 {
     static const char *const names[] = {"OK", "WARNING", "CRITICAL", "UNKNOWN"};
     struct findings findings = {.verdict = VERDICT_OK};
+    struct host_status host;
 
-    if (ctl_connect_as(ctl, options)) {
-        check_all(&findings, ctl);
-    } else {
-        add(&findings, VERDICT_UNKNOWN, "cannot ask a replica; 'quorumctl status' has the reason");
-    }
+    (void)signal(SIGALRM, on_alarm);
+    (void)alarm(ALARM_S);
+    ctl->timeout_ms = MIN(ctl->timeout_ms, REQUEST_MS);
+    host_status_read(ctl, MOUNTS_MS, &host);
+    check_all(&findings, ctl, options, &host);
+    host_status_done(&host);
+    (void)alarm(0);
     (void)printf("QUORUMFS %s - ", names[findings.verdict]);
     for (size_t i = 0; i < findings.text.len; i++) {
         int letter = findings.text.data[i];
@@ -209,4 +301,23 @@ enum ctl_exit status_check(struct ctl *ctl, const struct client_options *options
     (void)putchar('\n');
     buffer_done(&findings.text);
     return (enum ctl_exit)findings.verdict;
+}
+
+bool status_check_is_meant(int argc, char *const *argv)
+{
+    bool has_command = false;
+    bool has_option = false;
+
+    for (int i = 1; i < argc; i++) {
+        size_t len = strcspn(argv[i], "=");
+        has_command = has_command || strcmp(argv[i], "status") == 0;
+        has_option = has_option || (len > strlen("--") && strncmp(argv[i], "--check", len) == 0);
+    }
+    return has_command && has_option;
+}
+
+enum ctl_exit status_check_refuse(void)
+{
+    (void)puts("QUORUMFS UNKNOWN - wrong usage; the reason is on standard error");
+    return (enum ctl_exit)VERDICT_UNKNOWN;
 }

@@ -59,6 +59,9 @@ void status_text(struct task *task);
 void metrics_text(struct task *task);
 void members_text(struct task *task);
 
+/* Returns the line `state` of the status. */
+const char *status_state(struct mount *mount);
+
 /* Returns the number of files whose content has not reached any replica yet. */
 uint64_t status_unpublished(const struct mount *mount);
 

@@ -39,6 +39,12 @@ static const char *state_of(struct mount *mount, const struct client_status *sta
     return mount->events_missing || !status->is_attached ? "catching up" : "ok";
 }
 
+const char *status_state(struct mount *mount)
+{
+    const struct client_status status = mount_status(mount);
+    return state_of(mount, &status);
+}
+
 uint64_t status_unpublished(const struct mount *mount)
 {
     uint64_t count = 0;

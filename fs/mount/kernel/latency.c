@@ -9,6 +9,7 @@
 #include <linux/fuse.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <string.h>
 #include <uv.h>
 
 static const char *const names[LATENCY_KINDS] = {
@@ -76,12 +77,54 @@ void latency_begin(struct latency *latency, uint32_t opcode, uint64_t unique)
                                                 .since_ns = is_known ? uv_hrtime() : 0};
 }
 
+/* Returns the offset of the first name in the body of a request, or SIZE_MAX if it has none. */
+static size_t name_offset(uint32_t opcode)
+{
+    switch (opcode) {
+    case FUSE_LOOKUP:
+    case FUSE_UNLINK:
+    case FUSE_RMDIR:
+    case FUSE_SYMLINK:
+        return 0;
+    case FUSE_MKNOD:
+    case FUSE_CREATE:
+    case FUSE_RENAME2:
+        return sizeof(struct fuse_create_in); /* All three have this size. */
+    case FUSE_MKDIR:
+    case FUSE_RENAME:
+    case FUSE_LINK:
+        return sizeof(struct fuse_mkdir_in); /* likewise */
+    default:
+        return SIZE_MAX;
+    }
+}
+
+void latency_describe(struct latency *latency, const struct fuse_in_header *header, size_t body_len)
+{
+    const char *body = (const char *)(header + 1);
+    size_t offset = name_offset(header->opcode);
+    bool has_name = offset < body_len && memchr(body + offset, '\0', body_len - offset) != NULL;
+
+    latency->current.tid = (pid_t)header->pid;
+    latency->current.uid = header->uid;
+    latency->current.nodeid = header->nodeid;
+    latency->current.name = has_name ? body + offset : NULL;
+}
+
 void latency_end(struct latency *latency)
 {
-    struct latency_request *waiting = latency->current.unique != 0 ? malloc(sizeof *waiting) : NULL;
+    if (latency->current.unique == 0) {
+        return;
+    }
+    const char *name = latency->current.name;
+    size_t name_bytes = name != NULL ? strlen(name) + 1 : 0;
+    struct latency_request *waiting = malloc(sizeof *waiting + name_bytes);
 
     if (waiting != NULL) { /* If memory runs out, the request is not counted. */
         *waiting = latency->current;
+        if (name != NULL) {
+            waiting->name = memcpy(waiting + 1, name, name_bytes);
+        }
         HASH_ADD(hh, latency->waiting, unique, sizeof waiting->unique, waiting);
         if (waiting->hh.tbl == NULL) {
             free(waiting);
