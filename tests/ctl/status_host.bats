@@ -75,6 +75,22 @@ has_locks() { gives ".locks | length == $2" ctl 1 --json locks "$1"; }
     waits 'length == 0'
 }
 
+# bats file_tags=large
+
+@test "status shows a job that quorumctl has paused with a session of its own, until it goes on" {
+    start_ensemble 1
+    start_ctl 1 lock --session-timeout 12 '/a job' -- sleep 1000
+    local job=$!
+    paused() { gives ".waiting | map([.pid, .uid, .call, .path]) == $1" "${@:2}" "$T/quorumctl" --server "unix:$T/1/sock" --timeout 0.2 --json status 2>/dev/null; }
+    wait_for 20 has_locks '/a job' 1
+    kill_replica 1
+    wait_for 60 paused "[[$job, 0, \"paused\", \"/a job\"]]"
+    paused '[]' "${BOB[@]}"
+    start_replicas
+    wait_for 30 paused '[]'
+    kill "$job"
+}
+
 @test "status sums up a crowd, and counts the calls that it does not list" {
     start_mount
     local count=${CROWD:-300}

@@ -24,6 +24,7 @@
 #include "common/host/parse.h"
 #include "common/host/thread.h"
 #include "fs/client/waits.h"
+#include "fs/ctl/core/pause_note.h"
 
 #define ROWS_SHOWN 20u
 #define ROW        "%-8s %-10s %-15s %-8s %7s  %s"
@@ -265,6 +266,17 @@ static void expect_fstab(const struct survey *survey)
 
 /* ---- the result ---- */
 
+static void add_paused_job(void *arg, const struct paused_job *job)
+{
+    struct buffer row = {0};
+
+    if (buffer_printf(&row, "1 %" PRIu64 " %d %u " WAITS_PAUSED " quorumctl %s", job->seconds,
+                      (int)job->pid, job->uid, ctl_quote(job->path)) == ERR_OK) {
+        add_wait(arg, (char *)row.data);
+    }
+    buffer_done(&row);
+}
+
 static bool is_paused(const struct host_wait *wait)
 {
     return strcmp(wait->call, WAITS_PAUSED) == 0;
@@ -298,6 +310,7 @@ void host_status_read(const struct ctl *ctl, uint32_t timeout_ms, struct host_st
         free(question->path);
     }
     ARRAY_DONE(&survey.questions);
+    pause_notes_each(ctl->is_ensemble_chosen ? ctl->servers : NULL, add_paused_job, out);
     expect_mount_files(&survey);
     expect_fstab(&survey);
     if (out->waits.count > 1) {
