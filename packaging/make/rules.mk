@@ -73,7 +73,7 @@ endif
 $(LIB_common): $(call objects,$(SOURCES_common)) $(WIRE).o
 $(LIB_net): $(call objects,$(SOURCES_net))
 $(LIB_server): $(call objects,$(SOURCES_server))
-$(LIB_tree): $(call objects,$(filter server/tree/% server/checkpoints/backup_read.c,$(SOURCES_server)))
+$(LIB_tree): $(call objects,$(filter server/tree/% server/checkpoints/backup_read.c server/raft/raft_members.c,$(SOURCES_server)))
 $(LIB_fsclient): $(call objects,$(SOURCES_fsclient))
 $(LIB_mount): $(call objects,$(SOURCES_mount))
 $(LIB_ctl): $(call objects,$(SOURCES_ctl))
