@@ -21,6 +21,7 @@
 /* <fcntl.h> defines unused macros with these names. */
 #undef LOCK_READ
 #undef LOCK_WRITE
+#include "server/tree/key_rows.h"
 #include "server/tree/tree.h"
 
 #define ROW_HEAD_BYTES 8u
@@ -32,6 +33,8 @@ struct writing {
     uint64_t free_bytes_min; /* the backup gives up if the disk has less */
     size_t unchecked;        /* row bytes written since the last free space check */
     uint64_t count;
+    bool keeps_limits;    /* of the keys, if their secrets are left out */
+    struct buffer marked; /* those rows, as they go into the file */
     enum err err;
 };
 
@@ -73,6 +76,26 @@ static bool has_room(const struct writing *writing)
            (uint64_t)disk.f_bavail * disk.f_frsize >= writing->free_bytes_min;
 }
 
+static void mark_row(struct writing *writing, const uint8_t *key, size_t key_len,
+                     const uint8_t *value, size_t value_len)
+{
+    static const uint8_t zeros[KEY_SECRET_BYTES];
+    struct buffer *marked = &writing->marked;
+    uint8_t head[ROW_HEAD_BYTES + 1] = {[ROW_HEAD_BYTES] = BACKUP_KEY_MARK};
+
+    put_be32(head, (uint32_t)key_len + 1);
+    put_be32(head + 4, (uint32_t)value_len);
+    if (buffer_append(marked, head, sizeof head) != ERR_OK ||
+        buffer_append(marked, key, key_len) != ERR_OK ||
+        buffer_append(marked, value, value_len) != ERR_OK) {
+        writing->err = ERR_MEMORY;
+        return;
+    }
+    tree_key_row_drop_secret(key, key_len, marked->data + marked->len - value_len, value_len,
+                             zeros);
+    writing->count++;
+}
+
 static bool write_row(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                       size_t value_len)
 {
@@ -80,7 +103,10 @@ static bool write_row(void *arg, const uint8_t *key, size_t key_len, const uint8
     uint8_t head[ROW_HEAD_BYTES];
 
     if (!writing->work->with_keys && tree_row_is_secret(key, key_len)) {
-        return true;
+        if (writing->keeps_limits) {
+            mark_row(writing, key, key_len, value, value_len);
+        }
+        return writing->err == ERR_OK;
     }
     put_be32(head, (uint32_t)key_len);
     put_be32(head + 4, (uint32_t)value_len);
@@ -124,6 +150,7 @@ static enum err write_rows(void *arg, struct tree *tree, const struct kv *kv)
     struct writing *writing = arg;
     uint8_t end[ROW_HEAD_BYTES + 8] = {0};
 
+    writing->keeps_limits = tree_feature_level(tree) >= FEATURE_AWAITED_SECRETS;
     write_head(writing, tree);
     if (writing->err == ERR_OK) {
         kv->scan(kv->context, "", 0, 0, write_row, writing);
@@ -131,6 +158,7 @@ static enum err write_rows(void *arg, struct tree *tree, const struct kv *kv)
     if (*kv->has_failed) {
         return ERR_CORRUPT; /* With its end, the stream would pass for a whole backup. */
     }
+    write_bytes(writing, writing->marked.data, writing->marked.len);
     put_be64(end + ROW_HEAD_BYTES, writing->count);
     write_bytes(writing, end, sizeof(end));
     return writing->err;
@@ -149,6 +177,7 @@ enum err backup_write(const struct backup_work *work)
     }
     (void)gzbuffer(writing.file, GZIP_BYTES);
     enum err err = inspect_store(work->store, write_rows, &writing);
+    buffer_done(&writing.marked);
     if (gzclose(writing.file) != Z_OK && err == ERR_OK) {
         err = err_from_errno(errno);
     }

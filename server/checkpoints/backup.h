@@ -8,6 +8,9 @@
  *     ...
  *     be32(length of the key) be32(length of the value) key value        for each row of the store
  *     be32(0) be32(0) be64(number of rows)
+ *
+ * A backup without keys has their rows last, without secrets (server/tree/key_rows.h), and with BACKUP_KEY_MARK before each
+ * row's key. So no reader can take them for keys that work.
  */
 #pragma once
 
@@ -20,6 +23,7 @@
 #include "server/tree/kv.h"
 
 #define BACKUP_FIRST_LINE "quorumfs-snapshot 1\n"
+#define BACKUP_KEY_MARK   0xffu /* no key of the tree begins with this byte */
 
 struct lineage;
 

@@ -17,6 +17,7 @@
 #include "server/checkpoints/backup.h"
 #include "server/host/data.h"
 #include "server/host/recover.h"
+#include "server/tree/key_rows.h"
 #include "server/tree/tree.h"
 
 /* The last applied entry of the restored tree, and the ensemble that it replaces. */
@@ -25,22 +26,61 @@ struct restored {
     uint64_t term;
     int64_t time_ns;
     bool takes_over;
-    struct lineage lineage; /* known only for a take-over */
-    struct buffer keys;     /* a line for each host key in the snapshot */
+    struct lineage lineage;     /* known only for a take-over */
+    const char *const *dropped; /* the names of the keys that lose their secrets, and a NULL */
+    struct buffer keys;         /* a line for each host key that works */
+    struct buffer awaiting;     /* a line for each one that awaits a secret */
 };
 
 struct loading {
     struct store *store;
     struct kv rows;
     bool is_blocked; /* the disk is full, so all further rows are skipped */
+    const char *const *dropped;
+    uint8_t filler[KEY_SECRET_BYTES]; /* random, and forgotten after the restore */
+    struct buffer value;
 };
+
+static bool is_dropped(const struct loading *loading, const void *key, size_t key_len,
+                       const void *value, size_t value_len)
+{
+    for (const char *const *name = loading->dropped; *name != NULL; name++) {
+        if (tree_key_row_has_name(key, key_len, value, value_len, *name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void put_without_secret(struct loading *loading, const uint8_t *key, size_t key_len,
+                               const void *value, size_t value_len)
+{
+    struct buffer *copy = &loading->value;
+
+    if (copy->err != ERR_OK) {
+        return;
+    }
+    buffer_clear(copy);
+    if (buffer_append(copy, value, value_len) == ERR_OK) {
+        tree_key_row_drop_secret(key, key_len, copy->data, copy->len, loading->filler);
+        loading->rows.put(loading->rows.context, key, key_len, copy->data, copy->len);
+    }
+}
 
 static void put_row(void *context, const void *key, size_t key_len, const void *value,
                     size_t value_len)
 {
     struct loading *loading = context;
+    const uint8_t *bytes = key;
 
-    if (!loading->is_blocked) {
+    if (loading->is_blocked) {
+        return;
+    }
+    if (bytes[0] == BACKUP_KEY_MARK && tree_row_is_secret(bytes + 1, key_len - 1)) {
+        put_without_secret(loading, bytes + 1, key_len - 1, value, value_len);
+    } else if (is_dropped(loading, key, key_len, value, value_len)) {
+        put_without_secret(loading, key, key_len, value, value_len);
+    } else {
         loading->rows.put(loading->rows.context, key, key_len, value, value_len);
     }
 }
@@ -55,7 +95,40 @@ static void make_room(void *arg)
 
 static bool name_key(void *arg, const struct tree_client_key *key)
 {
-    return buffer_printf(arg, "    %s\n", key->name) == ERR_OK;
+    struct restored *at = arg;
+
+    return buffer_printf(key->added_ns < 0 ? &at->awaiting : &at->keys, "    %s\n", key->name) ==
+           ERR_OK;
+}
+
+/* A mistyped name would leave a revoked key working. */
+static enum err list_keys(struct tree *tree, struct restored *out, struct buffer *error)
+{
+    struct tree_client_key key;
+
+    for (const char *const *name = out->dropped; *name != NULL; name++) {
+        if (!tree_client_key_find(tree, *name, &key)) {
+            return EXPLAIN(error, ERR_CONFIG, "--drop-key: the snapshot has no key '%s'", *name);
+        }
+    }
+    tree_client_keys(tree, /* after */ 0, name_key, out);
+    return out->keys.err != ERR_OK ? out->keys.err : out->awaiting.err;
+}
+
+static enum err load_rows(struct loading *loading, const char *path, struct restored *out,
+                          struct buffer *error)
+{
+    if (getrandom(loading->filler, KEY_SECRET_BYTES, 0) != (ssize_t)KEY_SECRET_BYTES) {
+        return EXPLAIN(error, ERR_IO, "cannot get random bytes");
+    }
+    enum err err =
+        backup_read(path, &(struct kv){.context = loading, .put = put_row}, make_room, loading,
+                    out->takes_over && !out->lineage.is_known ? &out->lineage : NULL, error);
+    if (err == ERR_OK) {
+        err = loading->is_blocked ? ERR_NO_SPACE : loading->value.err;
+    }
+    buffer_done(&loading->value);
+    return err;
 }
 
 static enum err restore_store(const struct config *config, const char *path, struct restored *out,
@@ -67,12 +140,8 @@ static enum err restore_store(const struct config *config, const char *path, str
     if (err != ERR_OK) {
         return err;
     }
-    struct loading loading = {.store = store, .rows = store_kv(store)};
-    err = backup_read(path, &(struct kv){.context = &loading, .put = put_row}, make_room, &loading,
-                      out->takes_over && !out->lineage.is_known ? &out->lineage : NULL, error);
-    if (err == ERR_OK && loading.is_blocked) {
-        err = ERR_NO_SPACE;
-    }
+    struct loading loading = {.store = store, .rows = store_kv(store), .dropped = out->dropped};
+    err = load_rows(&loading, path, out, error);
     if (err == ERR_OK && out->takes_over && !out->lineage.is_known) {
         err = EXPLAIN(
             error, ERR_CONFIG,
@@ -85,8 +154,7 @@ static enum err restore_store(const struct config *config, const char *path, str
         out->index = tree_applied_index(tree);
         out->term = tree_applied_term(tree);
         out->time_ns = tree_applied_time_ns(tree);
-        tree_client_keys(tree, /* after */ 0, name_key, &out->keys);
-        err = out->keys.err;
+        err = list_keys(tree, out, error);
     } else if (err == ERR_OK) {
         err = ERR_MEMORY;
     }
@@ -174,19 +242,25 @@ static enum err make_replica(const struct config *config, const char *path, stru
 static enum err describe_keys(const struct restored *at, struct buffer *text)
 {
     if (at->keys.len == 0) {
-        return buffer_printf(
-            text, "The snapshot has no keys. Add the key of each host again, with its options:\n"
-                  "quorumctl key add NAME --file FILE.\n");
+        (void)buffer_printf(text,
+                            "The snapshot has no keys that work. Add the key of each host again:\n"
+                            "quorumctl key add NAME --file FILE.\n");
     }
-    return buffer_printf(
-        text,
-        "The snapshot has these keys, with the secrets that they had then:\n%s"
-        "Warning: a key that was removed or replaced since then works again, and its new\n"
-        "secret does not. If there is one, start with 'listen = none' in the\n"
-        "configuration, and correct it before any host can connect:\n"
-        "    quorumctl key rm NAME\n"
-        "    quorumctl key replace NAME --file FILE && quorumctl key retire NAME\n",
-        (const char *)at->keys.data);
+    if (at->awaiting.len != 0) {
+        (void)buffer_printf(
+            text, "These keys have no secret, and keep their limits when they are added again:\n%s",
+            (const char *)at->awaiting.data);
+    }
+    if (at->keys.len != 0) {
+        (void)buffer_printf(
+            text,
+            "The snapshot has these keys, with the secrets that they had then:\n%s"
+            "Warning: a key that was removed or replaced since then works again, and its new\n"
+            "secret does not. If there is one, restore again with --drop-key NAME, or start\n"
+            "with 'listen = none' and correct it before any host can connect.\n",
+            (const char *)at->keys.data);
+    }
+    return text->err;
 }
 
 static enum err describe(const struct restored *at, struct buffer *text)
@@ -203,14 +277,16 @@ static enum err describe(const struct restored *at, struct buffer *text)
 }
 
 enum err restore(const struct config *config, const char *path, const struct take_over *take_over,
-                 struct buffer *text, struct buffer *error)
+                 const char *const *dropped_keys, struct buffer *text, struct buffer *error)
 {
-    struct restored at = {.takes_over = take_over->is_wanted, .lineage = take_over->lineage};
+    struct restored at = {
+        .takes_over = take_over->is_wanted, .lineage = take_over->lineage, .dropped = dropped_keys};
     enum err err = make_replica(config, path, &at, error);
 
     if (err == ERR_OK) {
         err = describe(&at, text);
     }
     buffer_done(&at.keys);
+    buffer_done(&at.awaiting);
     return err;
 }

@@ -13,6 +13,8 @@ struct take_over;
  * directory already holds a replica. If backup_read fails, the partial store and the log are removed, so the command can
  * be repeated. On failure, `error` gets one sentence.
  *
+ * The keys that the NULL-terminated list names lose their secrets. Fails with ERR_CONFIG if the snapshot lacks one of them.
+ *
  * A take-over without an id uses the lineage that the file names. Fails with ERR_CONFIG if that names none. */
 enum err restore(const struct config *config, const char *path, const struct take_over *take_over,
-                 struct buffer *text, struct buffer *error);
+                 const char *const *dropped_keys, struct buffer *text, struct buffer *error);

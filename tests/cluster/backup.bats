@@ -62,7 +62,7 @@ tree_of()
     [ "$first" = "$second" ] || [ "$first" = $((second + 1)) ]
     # Host keys are secret, so the snapshot omits them.
     [[ $(ctl 1 key ls) == *web1* ]]
-    [[ $(ctl 9 key ls) != *web1* ]]
+    prints "*web1 *no secret*" ctl 9 key ls
     # The restored ensemble accepts writes.
     echo new >"$T/n/d/new"
     [ "$(ctl 9 get /d/new)" = new ]

@@ -58,6 +58,9 @@ configure_mounts()
     on_disk 5 <<<"printf '%s\n' SERVERS=$SERVERS MOUNTPOINT=/mnt/q OPTIONS=key=/etc/quorumfs/mount.key$1 >/etc/quorumfs/mounts/q"
 }
 
+# The unit of machine 5 gives up after 10 s, as the line of machine 4 does.
+configure_short_wait() { on_disk 5 <<<"sed -i 's/^OPTIONS=.*/&,retry=0/' /etc/quorumfs/mounts/q"; }
+
 # publish TEXT: nginx is to answer with this text.
 publish() { at 1 sh -c "echo 'server { return 200 $1; }' >/mnt/q/nginx/site.conf"; }
 
@@ -196,6 +199,7 @@ path_units_work()
         wait_for 120 has_booted "$host"
         wait_for 60 at "$host" systemctl is-active app.path
         wait_for 60 at "$host" test -e /srv/site/page
+        wait_for 60 at "$host" sh -c 'tar c /srv/shared | tar t | grep contract'
         at "$host" systemd-analyze verify --man=no multi-user.target app.path &>"$T/verified"
         not grep 'ordering cycle' "$T/verified"
     done
@@ -208,13 +212,13 @@ path_units_work()
 @test "the manual's path unit and bind mount work after each boot, also before the replicas, and after a restart of the mount" {
     begin
     configure_mounts ""
-    at 1 sh -c 'mkdir /mnt/q/site; touch /mnt/q/site/page /mnt/q/app.conf'
+    at 1 sh -c 'mkdir /mnt/q/site /mnt/q/shared; touch /mnt/q/shared/contract /mnt/q/site/page /mnt/q/app.conf'
     for i in 4 5; do
         on_disk "$i" <<SCRIPT
 echo '$(block_text path-unit)' >/etc/systemd/system/app.path
 printf '%s\n' '[Service]' 'ExecStart=cp /mnt/q/app.conf /run/seen' >/etc/systemd/system/app.service
 systemctl enable app.path
-echo '$(block_text bind-in-fstab)' >>/etc/fstab
+printf '%s\n' '$(block_text bind-in-fstab)' '$(block_text nfs-bind)' >>/etc/fstab
 SCRIPT
     done
     for text in first second; do
@@ -225,6 +229,7 @@ SCRIPT
         shut_down 4 5
     done
     cut_power 1 2 3
+    configure_short_wait
     boot 4 5
     for i in 4 5; do
         wait_for 120 has_booted "$i"
@@ -234,6 +239,29 @@ SCRIPT
     path_units_work late
     shut_down 4 5
     on_disk 5 <<<': >/etc/fstab'
+}
+
+@test "after a power cut, a service after remote-fs.target waits for replicas that return late" {
+    begin
+    configure_mounts ""
+    on_disk 5 <<'SCRIPT'
+printf '%s\n' '[Unit]' After=remote-fs.target '[Service]' Type=oneshot RemainAfterExit=yes 'ExecStart=test -e /mnt/q/nginx/site.conf' \
+    '[Install]' WantedBy=multi-user.target >/etc/systemd/system/plain.service
+systemctl enable plain
+SCRIPT
+    cut_power 1 2 3
+    boot 5
+    wait_for 60 at 5 sh -c 'journalctl --boot --unit quorumfs@q | grep event=start_waits'
+    boot 1 2 3
+    wait_for 120 has_booted 5
+    at 5 systemctl is-active plain
+
+    # Another list of servers, as after a restore.
+    at 5 sh -c 'cd /etc/quorumfs; cp -p mount.key host.key; sed -i s/mount.key/host.key/ mounts/q'
+    at 5 quorumctl join --replace 10.78.0.2,10.78.0.3
+    at 5 grep '^10.78.0.2,10.78.0.3,.* /mnt/q ' /proc/mounts
+    wait_for 60 answers 5 old
+    at 5 systemctl disable plain
 }
 
 @test "hosts that boot after the replicas start with the changes that they have missed" {
@@ -269,6 +297,7 @@ SCRIPT
 @test "without a mirror, nginx starts when the replicas return, and nothing is written beneath the mount point" {
     begin_in_soak
     configure_mounts ""
+    configure_short_wait
     cut_power 1 2 3
     boot 4 5
     for i in 4 5; do

@@ -14,6 +14,7 @@
 #include "common/host/ini.h"
 #include "common/host/parse.h"
 #include "fs/ctl/admin/members.h"
+#include "fs/ctl/admin/nightly.h"
 
 #define KEY_FILE_BYTES_MAX 1024u /* quorumd accepts no more */
 
@@ -132,6 +133,10 @@ bool offer_read(struct offer *out)
     }
     if (is_read && clients.admits_all) {
         is_read = offer_open_access(out, &clients);
+    }
+    if (is_read && nightly_has_keys()) {
+        is_read = buffer_printf(&out->settings, NIGHTLY_KEYS_COMMENT) == ERR_OK ||
+                  message_fail(NULL, ERR_MEMORY, "out of memory");
     }
     if (clients.is_small) {
         out->priority = SETUP_PRIORITY;

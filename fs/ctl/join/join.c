@@ -3,7 +3,7 @@
  * quorumctl join: makes this host a client of an ensemble (docs/using/mounts.md).
  *
  * Invariants:
- *   1. No file is replaced, and each appears whole. So a run that was cut short can be repeated.
+ *   1. No file is replaced without --replace, and each appears whole. So a run that was cut short can be repeated.
  *   2. Only the key is written before the ensemble has accepted it. So a mistyped server can be corrected.
  */
 #include "fs/ctl/join/join.h"
@@ -20,8 +20,9 @@
 #include "common/host/parse.h"
 #include "fs/ctl/install/files.h"
 
-#define OPTION_NAME 1
-#define OWN_SERVER  "unix:" FAILOVER_SOCKET
+#define OPTION_NAME    1
+#define OPTION_REPLACE 2
+#define OWN_SERVER     "unix:" FAILOVER_SOCKET
 
 #define REFUSE(...) ((void)ctl_usage(__VA_ARGS__), false)
 
@@ -140,15 +141,28 @@ static bool resolve_servers(const struct join *join)
     return true;
 }
 
+static bool meet_ensemble(struct join *join)
+{
+    return resolve_servers(join) && join_ensure_key(join) && join_try_key(join);
+}
+
 /* The key is saved as early as possible, because a pipe gives it only once. */
+static bool prepare(struct join *join, bool mounts)
+{
+    if (join->replaces) {
+        return join_save_key(join) && meet_ensemble(join) && join_replace(join) &&
+               join_check_files(join) && (!mounts || join_check_mountpoint(join));
+    }
+    return join_check_files(join) && join_save_key(join) &&
+           (!mounts || join_check_mountpoint(join)) && meet_ensemble(join);
+}
+
 static bool take_steps(struct join *join)
 {
     bool mounts = join->mountpoint[0] != '\0';
-
-    bool is_done = join_check_files(join) && join_save_key(join) &&
-                   (!mounts || join_check_mountpoint(join)) && resolve_servers(join) &&
-                   join_ensure_key(join) && join_try_key(join) && join_write_files(join) &&
+    bool is_done = prepare(join, mounts) && join_write_files(join) &&
                    (!mounts || join_mount(join)) && join_check_running(join);
+
     if (is_done && mounts) {
         join_print_mount(join);
     }
@@ -174,8 +188,10 @@ static bool join_under_lock(struct join *join)
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    struct join join = {
-        .ctl = ctl, .name = ctl->value[OPTION_NAME], .has_replica = failover_has_replica()};
+    struct join join = {.ctl = ctl,
+                        .name = ctl->value[OPTION_NAME],
+                        .replaces = ctl->given[OPTION_REPLACE],
+                        .has_replica = failover_has_replica()};
     enum ctl_exit code = CTL_USAGE;
 
     if (take_arguments(&join)) {
@@ -200,8 +216,10 @@ const struct command command_join = {
             "earlier key. It overwrites no file and restarts nothing, so it is safe to run\n"
             "again. Empty input stands for the saved key.\n"
             "\n"
-            "      --name NAME        the name of this host's agents (default: the host name)\n",
-    .options = {{OPTION_NAME, "name", true}},
+            "      --name NAME        the name of this host's agents (default: the host name)\n"
+            "      --replace          replace the saved servers and key, and restart the\n"
+            "                         mounts and agents; that stops their jobs\n",
+    .options = {{OPTION_NAME, "name", true}, {OPTION_REPLACE, "replace", false}},
     .arguments_min = 1,
     .arguments_max = 2,
     .run = run,

@@ -4,9 +4,10 @@
  *
  * Invariants:
  *   1. Each key has a 'V' row that maps its name to its 'U' row. There are no other 'V' rows.
- *   2. Only the secrets of a key change. A new key with the same name has a different id.
+ *   2. Only the secrets of a key change, and added_ns if it awaited one (key_rows.h). A new key with the same name has a different id.
  */
 #include "common/node/path.h"
+#include "server/tree/key_rows.h"
 #include "server/tree/ops/operation.h"
 
 #define KEY_FORMAT 1u
@@ -41,6 +42,34 @@ enum client_key_flag {
 bool tree_row_is_secret(const uint8_t *key, size_t len)
 {
     return len != 0 && (key[0] == 'U' || key[0] == 'V');
+}
+
+static bool is_row_of_key(const uint8_t *key, size_t key_len, const uint8_t *value,
+                          size_t value_len)
+{
+    return key_len == 9 && key[0] == CLIENT_KEY_ROW && value_len > KEY_NAME &&
+           value_len - KEY_NAME > value[KEY_NAME_LEN];
+}
+
+bool tree_key_row_has_name(const uint8_t *key, size_t key_len, const uint8_t *value,
+                           size_t value_len, const char *name)
+{
+    return is_row_of_key(key, key_len, value, value_len) && value[KEY_NAME_LEN] == strlen(name) &&
+           memcmp(value + KEY_NAME, name, value[KEY_NAME_LEN]) == 0;
+}
+
+void tree_key_row_drop_secret(const uint8_t *key, size_t key_len, uint8_t *value, size_t value_len,
+                              const uint8_t filler[static KEY_SECRET_BYTES])
+{
+    if (!is_row_of_key(key, key_len, value, value_len)) {
+        return;
+    }
+    put_be64(value + KEY_ADDED, UINT64_MAX);
+    memcpy(value + KEY_SECRET, filler, KEY_SECRET_BYTES);
+    if ((value[KEY_FLAGS] & FLAG_TAIL) != 0 && value_len - KEY_NAME > TAIL_BYTES) {
+        memcpy(value + value_len - TAIL_BYTES + TAIL_NEXT_SECRET, filler, KEY_SECRET_BYTES);
+    }
+    value[KEY_FLAGS] &= (uint8_t)~FLAG_NEXT_SECRET;
 }
 
 static struct row_key key_of_name(struct node_name name)
@@ -207,8 +236,23 @@ static enum err add(struct apply *apply, const Wire__KeyOp *op)
     return ERR_OK;
 }
 
-static enum err add_again(struct tree *tree, const Wire__KeyOp *op, uint64_t id)
+static bool awaits_secret(const struct tree *tree, const struct tree_client_key *key)
 {
+    return key->added_ns < 0 && tree->feature_level >= FEATURE_AWAITED_SECRETS;
+}
+
+static enum err give_secret(struct apply *apply, const Wire__KeyOp *op, struct tree_client_key *key)
+{
+    key->added_ns = apply->now_ns;
+    key->secrets = (struct tree_secrets){.zxid = apply->zxid};
+    memcpy(key->secrets.current, op->secret.data, KEY_SECRET_BYTES);
+    store(apply->tree, key);
+    return ERR_OK;
+}
+
+static enum err add_again(struct apply *apply, const Wire__KeyOp *op, uint64_t id)
+{
+    struct tree *tree = apply->tree;
     struct tree_client_key key;
 
     CHECK(tree_client_key_get(tree, id, &key));
@@ -218,6 +262,10 @@ static enum err add_again(struct tree *tree, const Wire__KeyOp *op, uint64_t id)
     bool has_limits = key.read_only == op->read_only && key.no_root == op->no_root &&
                       key.admin == op->admin && key.path_len == op->path.len &&
                       memcmp(key.path, op->path.data, key.path_len) == 0;
+    bool names_limits = op->read_only || op->no_root || op->admin || op->path.len != 1;
+    if (awaits_secret(tree, &key) && (has_limits || !names_limits)) {
+        return give_secret(apply, op, &key);
+    }
     return op->may_exist && has_secret && has_limits ? ERR_OK : ERR_KEY_EXISTS;
 }
 
@@ -226,6 +274,9 @@ static enum err change_secrets(struct apply *apply, const Wire__KeyOp *op, uint6
     struct tree_client_key key;
 
     CHECK(tree_client_key_get(apply->tree, id, &key));
+    if (op->replace && awaits_secret(apply->tree, &key)) {
+        key.added_ns = apply->now_ns;
+    }
     const struct tree_secrets old = key.secrets;
     if (op->retire && !old.has_next) {
         return ERR_KEY_NOT_REPLACED;
@@ -252,7 +303,7 @@ enum err tree_key_change(struct apply *apply, const void *message)
     }
     uint64_t id = row_number(tree, name);
     if (!op->remove && !op->replace && !op->retire) {
-        return id != 0 ? add_again(tree, op, id) : add(apply, op);
+        return id != 0 ? add_again(apply, op, id) : add(apply, op);
     }
     if (id == 0) {
         return ERR_KEY_NONE;
