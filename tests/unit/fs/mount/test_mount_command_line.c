@@ -226,6 +226,8 @@ TEST(the_command_behind_flock_is_named_without_its_arguments)
         {"flock~f~-c~PASSWORD=a/secret backup~", "sh"},
         {"flock~f~-c~", "sh"},
         {"flock~f~/bin/bash~-e~./nightly~secret~", "nightly"},
+        {"flock~f~bash~-s~secret~", "bash"},
+        {"flock~f~sh~-es~--~secret~", "sh"},
         {"flock~-w~5~9~", NULL},
         {"flock~-w~", NULL},
     };
