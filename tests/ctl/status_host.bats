@@ -141,6 +141,9 @@ file = os.open(sys.argv[1], os.O_CREAT | os.O_WRONLY)
 os.write(file, b"x" * 900)
 subprocess.run(sys.argv[2:], check=True)' "$A/small/file" "$T/quorumctl" --mount "$A" quota --bytes 10 /small
     wait_for 20 fails 1 "QUORUMFS WARNING - the mount $A has lost a write at 20*" check
+    kill -HUP "${HOLDERS[a]}"
+    wait_for 10 grep -q event=renewed "$T/a.log"
+    fails 1 "QUORUMFS WARNING - the mount $A has lost a write at 20*" check
     check faketime -f +3h
 }
 

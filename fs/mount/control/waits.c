@@ -24,6 +24,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/text.h"
+#include "fs/mount/base/handover.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/latency.h"
@@ -211,7 +212,7 @@ void waits_reply(fuse_req_t req, size_t size)
     add_paused_jobs(&list, mount);
     add_calls(&list, mount);
     (void)buffer_printf(&text, "state %s\nlost_write_s %" PRId64 "\n", status_state(mount),
-                        mount->publishes->lost_close_ns / 1000000000);
+                        mount->handover->head->lost_close_ns / 1000000000);
     put_rows(&list, &text);
     if (buffer_printf(&text, "more %" PRIu64 "\n", list.more) != ERR_OK) {
         (void)fuse_reply_err(req, ENOMEM);
