@@ -25,6 +25,7 @@ struct restored {
     uint64_t index;
     uint64_t term;
     int64_t time_ns;
+    uint32_t feature_level;
     bool takes_over;
     struct lineage lineage;     /* known only for a take-over */
     const char *const *dropped; /* the names of the keys that lose their secrets, and a NULL */
@@ -154,6 +155,7 @@ static enum err restore_store(const struct config *config, const char *path, str
         out->index = tree_applied_index(tree);
         out->term = tree_applied_term(tree);
         out->time_ns = tree_applied_time_ns(tree);
+        out->feature_level = tree_feature_level(tree);
         err = list_keys(tree, out, error);
     } else if (err == ERR_OK) {
         err = ERR_MEMORY;
@@ -246,10 +248,25 @@ static enum err describe_keys(const struct restored *at, struct buffer *text)
                             "The snapshot has no keys that work. Add the key of each host again:\n"
                             "quorumctl key add NAME --file FILE.\n");
     }
+    if (at->keys.len == 0 && at->awaiting.len == 0) {
+        (void)buffer_printf(
+            text, "Warning: it lacks their limits too, so a plain `key add` lets a host write the\n"
+                  "whole tree. Give each key the limits that the nightly timer has listed in the\n"
+                  "snapshot's .keys file.\n");
+    }
     if (at->awaiting.len != 0) {
         (void)buffer_printf(
             text, "These keys have no secret, and keep their limits when they are added again:\n%s",
             (const char *)at->awaiting.data);
+    }
+    if (at->awaiting.len != 0 && at->feature_level < FEATURE_AWAITED_SECRETS) {
+        (void)buffer_printf(
+            text,
+            "But while 'feature_level' holds the level at %" PRIu32
+            ", `key add` refuses them. Then\n"
+            "note a key's limits in `quorumctl key ls`, run `quorumctl key rm NAME`, and add\n"
+            "it with those limits.\n",
+            at->feature_level);
     }
     if (at->keys.len != 0) {
         (void)buffer_printf(

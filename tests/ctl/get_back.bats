@@ -146,7 +146,7 @@ undoes_only_removals()
     sync "$T/a"
     tree_of "$D/gone" | grep -v '^ d ' | diff "$T/gone" -
     [ "$D/kept/one" -ef "$D/gone/sub/same" ]
-    [ "$(cat "$D"/{edited,kept/moved} | xargs)" = 'replaced renamed' ]
+    [ "$(cat "$D"/{edited,kept/moved} | xargs)" = 'replaced old' ]
 
     # The other name lies outside the restored directory.
     rm -r "$D/gone"
@@ -154,6 +154,72 @@ undoes_only_removals()
     q restore --missing --at "$BEFORE" /d/gone
     sync "$T/a"
     [ "$D/kept/one" -ef "$D/gone/sub/same" ]
+}
+
+@test "--missing --at shows nothing that was written after a name had ended, in place or at a target" {
+    start
+    cd "$D"
+    mkdir -m 700 closed
+    mkdir open moved swapped next
+    echo draft | tee open/{a,t,linked,first,acl} moved/{f,early} swapped/f >/dev/null
+    ln open/linked closed/linked
+    ln open/first closed/second
+    ln open/acl closed/acl
+    sync "$T/a"
+    before=$(applied 1)
+    rm open/{linked,first,acl} moved/early
+    echo edit | tee {moved,swapped}/f open/t >/dev/null
+    chmod 600 {moved,swapped}/f open/t
+    sync "$T/a"
+    mv open/{a,t} moved swapped closed
+    mv next swapped
+    mkdir moved
+    mv moved closed/again
+    echo SECRET | tee -a closed/{a,t,linked,second,moved/f,swapped/f} >/dev/null
+    setfacl -m u:9:r closed/acl
+    sync "$T/a"
+    rm closed/second
+    sync "$T/a"
+    q restore --missing --at "$before" /d /copy
+    q restore --missing --at "$before" /d/swapped
+    q restore --missing --at "$before" /d/moved/f /f
+    q restore --missing --at "$before" /d
+    sync "$T/a"
+    prints edit q get /f
+    for top in "$D" "$T/a/copy"; do
+        cd "$top"
+        [ "$(cat open/{a,linked,first} moved/early | xargs)" = 'draft draft draft draft' ]
+        [ "$(cat open/t {moved,swapped}/f closed/second | xargs)" = 'edit edit edit draft SECRET' ]
+        [ "$(stat -c %a open/t {moved,swapped}/f | xargs)" = '600 600 600' ]
+        [ -z "$(getfacl -s open/acl)" ]
+    done
+    cd /
+}
+
+@test "--missing --at links only names that a file has had at the same time" {
+    start
+    cd "$D"
+    mkdir app
+    echo old | tee app/{conf,other,one} >/dev/null
+    echo new | tee app/{conf,other}.new >/dev/null
+    ln app/one app/two
+    ln app/other.new app/backup
+    sync "$T/a"
+    before=$(applied 1)
+    mv app/conf.new app/conf
+    mv app/other.new app/other
+    sync "$T/a"
+    for name in one two backup other conf; do
+        rm app/$name
+        sync "$T/a"
+    done
+    q restore --missing --at "$before" /d
+    sync "$T/a"
+    [ "$(cat app/conf{,.new} | xargs)" = 'new new' ]
+    [ ! app/conf -ef app/conf.new ]
+    [ ! app/other -ef app/other.new ]
+    [ app/one -ef app/two ]
+    cd /
 }
 
 @test "log shows an rm -r as one line, whose point restores it" {

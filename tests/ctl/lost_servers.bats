@@ -136,3 +136,15 @@ web1_reads_and_locks()
     # A second run restarts nothing.
     on_host 7 sh -ec 'cd /srv/q; quorumctl join --replace host4,host5; cat file'
 }
+
+@test "a restore on an old server makes a new peer.key, and warns if the snapshot lacks the limits of keys" {
+    q 1 setup host1
+    wait_for 30 has_leader 1
+    q 1 snapshot save "$T/$SNAPSHOT"
+    on_host 1 cat $ETC/peer.key >"$T/peer.key"
+    hosts_die 1
+    on_host 4 install -D -m 600 "$T/peer.key" $ETC/peer.key
+    prints '*neither keys nor their limits*.keys file*' q 4 setup --restore "$T/$SNAPSHOT" --wait 0 host4
+    wait_for 30 has_leader 4
+    not on_host 4 cmp -s "$T/peer.key" $ETC/peer.key
+}

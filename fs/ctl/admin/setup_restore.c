@@ -35,6 +35,7 @@ struct lost {
     uint64_t session_ms;   /* the longest timeout */
     struct buffer working; /* the names of the keys that will work, each after a blank */
     const char *const *dropped;
+    bool has_limits; /* of any key, with or without its secret */
     bool has_keys;
 };
 
@@ -60,6 +61,7 @@ static bool note_key(void *arg, const struct tree_client_key *key)
     struct lost *lost = arg;
     const char *const *name = lost->dropped;
 
+    lost->has_limits = true;
     if (key->added_ns < 0) {
         return true;
     }
@@ -119,6 +121,13 @@ static bool read_snapshot(const char *path, struct lost *lost)
 
 static void print_keys(const struct lost *lost)
 {
+    if (!lost->has_limits) {
+        (void)printf(
+            "Warning: the snapshot has neither keys nor their limits, so each host needs a new\n"
+            "key, and a plain `key add` lets it write the whole tree. Give each key the limits\n"
+            "that the nightly timer has listed in the snapshot's .keys file.\n");
+        return;
+    }
     if (lost->working.len == 0) {
         (void)printf("No key of the snapshot will work, so each host needs a new one.\n");
         return;
