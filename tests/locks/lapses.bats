@@ -30,7 +30,7 @@ start_with_holder()
     lapses a /d/f
     ctl 1 locks /d/f | grep -E '^holds +flock .* a [0-9]+ python3 \(lapsed\)$'
     ctl 1 session ls | grep ' a quorumfs (lapsed)$'
-    ctl 1 --json session ls | jq -e 'map(select(.lapsed)) | length == 1'
+    [ "$(ctl 1 --json session ls | jq 'map(select(.lapsed)) | length')" = 1 ]
     ctl 1 hosts --check-upgrade
     grep event=session_lapsed "$T/1/log"
     kill_replica 1
@@ -46,7 +46,7 @@ start_with_holder()
     flock -n "$B/d/f" true
     ctl 1 sync
     locks_are /other free
-    ctl 1 --json session ls | jq -e 'map(select(.host == "a")) == []'
+    [ "$(ctl 1 --json session ls | jq 'map(select(.host == "a")) | length')" = 0 ]
     is_refused a
 }
 
