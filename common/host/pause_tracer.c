@@ -263,6 +263,7 @@ static void forget_rest(struct tracer *tracer, pid_t tid)
 {
     struct rest *rest = find_rest(tracer, tid);
     if (rest != NULL) {
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): `rest` is one of the items */
         *rest = tracer->rests.items[--tracer->rests.count];
     }
 }

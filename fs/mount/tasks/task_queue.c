@@ -18,6 +18,7 @@ void task_queue_join(struct task **queue, struct task *task)
 void task_queue_leave(struct task *task)
 {
     if (task->queue != NULL) {
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): a head without a next one is its own previous one */
         DL_DELETE2(*task->queue, task, queue_previous, queue_next);
         task->queue = NULL;
     }
