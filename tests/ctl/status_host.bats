@@ -117,7 +117,8 @@ signal.pause()' "$A" "$count"
     local server
     server=$(pgrep -P "${HOLDERS[a]}" -x quorumfs | head -n 1)
     kill -STOP "$server"
-    run check
+    # LeakSanitizer would wait for the thread that stays in the frozen mount.
+    run check env "ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0"
     kill -CONT "$server"
     matches "$status $output" "1 QUORUMFS WARNING - the mount $A does not work: not answering"
     wait_for 30 check
