@@ -34,7 +34,7 @@ enum channel {
     TCP
 };
 
-/* What happens during or after the first pause. */
+/* The events during or after the first pause. */
 enum twist {
     PLAIN,
     PAUSED_AGAIN,

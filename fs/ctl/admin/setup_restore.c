@@ -29,7 +29,7 @@
 /* The longest session that the defaults give: that of a `quorumctl lock` with a session of its own. */
 #define DEFAULT_SESSION_MS 73000u
 
-/* What the snapshot tells of the lost ensemble. */
+/* The facts about the lost ensemble that the snapshot has. */
 struct lost {
     struct raft_members members;
     uint64_t session_ms;   /* the longest timeout */

@@ -26,7 +26,7 @@ struct end {
     bool is_removal;
 };
 
-/* What is known of a node of the past. */
+/* The state of the search for one name of the past. */
 struct name {
     struct end end; /* the one that was tried last */
     bool is_missing;
