@@ -227,12 +227,12 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
 plant()
 {
     local clone=$BATS_TEST_DIRNAME/..
-    mkdir -p server fs/ctl common build/obj/{server,fs/ctl}
+    mkdir -p server fs common build/obj/{server,fs}
     cp "$BATS_TEST_DIRNAME"/{tidy.sh,layers.txt} tests
     cp -rsn "$clone"/server/{tree,raft} server
     cp -rsn "$QUORUMFS_TESTS"/../obj/server/{tree,raft} build/obj/server
-    cp -rsn "$clone"/fs/ctl/*_machine fs/ctl
-    cp -rsn "$QUORUMFS_TESTS"/../obj/fs/ctl/*_machine build/obj/fs/ctl
+    cp -rsn "$clone"/fs/ctl fs
+    cp -rsn "$QUORUMFS_TESTS"/../obj/fs/ctl build/obj/fs
     touch build/flags
     echo "long $2(void *); long planted(void) { return $2(0); }" >"$1/planted.c"
     gcc -w -c -o "build/obj/$1/planted.o" "$1/planted.c"
@@ -253,13 +253,13 @@ plant()
 }
 
 @test "the machines of the deploy and the agent may do no I/O" {
-    for folder in fs/ctl/{deploy,agent}_machine; do
+    for folder in fs/ctl/{deploy,agent}/machine; do
         for call in write posix_spawn rollout_table_read; do
             plant "$folder" "$call"
             BUILD=build run -1 tests/tidy.sh symbols
             [[ $output == *"$folder/planted.o: may not use $call"* ]]
         done
-        echo '#include "fs/ctl/rollout/rollout.h"' >"$folder/planted.c"
+        echo '#include "fs/ctl/deploy/rollout/rollout.h"' >"$folder/planted.c"
         BUILD=build run -1 tests/tidy.sh layers
         [[ $output == *"$folder/planted.c:1: may not include"* ]]
     done

@@ -10,15 +10,15 @@ SOURCES_net := $(call in_folders,common/net)
 SOURCES_server := $(filter-out server/host/main.c server/static/%,$(call in_folders,server server/* server/*/*))
 SOURCES_fsclient := $(call in_folders,fs/client)
 SOURCES_mount := $(filter-out fs/mount/main.c,$(call in_folders,fs/mount fs/mount/*))
-SOURCES_ctl := $(filter-out fs/ctl/main.c,$(call in_folders,fs/ctl fs/ctl/*))
+SOURCES_ctl := $(filter-out fs/ctl/main.c,$(call in_folders,fs/ctl fs/ctl/* fs/ctl/*/*))
 # Stand-ins replace functions of the programs, so they are linked only into the tests that need them.
 SOURCES_standin := tests/lib/mount_fixture.c tests/lib/locks.c
 SOURCES_testlib := $(filter-out $(SOURCES_standin),$(call in_folders,tests/lib))
 SOURCES_sim := $(filter-out tests/sim/test_% tests/sim/sim_main.c tests/sim/sim_teeth.c,\
 	$(call in_folders,tests/sim tests/model))
 # The fleet simulator has its own copies of the few files with its planted bugs.
-SOURCES_fleet := $(call in_folders,tests/fleet) server/tree/rollout/pin.c $(addprefix fs/ctl/agent_machine/,agent.c agent_apply.c agent_step.c) \
-	$(addprefix fs/ctl/deploy_machine/,bake.c machine.c machine_action.c policy.c fleet.c fleet_values.c fleet_verdict.c rollback_steps.c) fs/ctl/template/value_change.c
+SOURCES_fleet := $(call in_folders,tests/fleet) server/tree/rollout/pin.c $(addprefix fs/ctl/agent/machine/,agent.c agent_apply.c agent_step.c) \
+	$(addprefix fs/ctl/deploy/machine/,bake.c machine.c machine_action.c policy.c fleet.c fleet_values.c fleet_verdict.c rollback_steps.c) fs/ctl/agent/template/value_change.c
 # So has the job simulator. It replaces the modules that start processes.
 SOURCES_jobs := $(filter-out %/watchdog.c %/stop_notice.c,$(call in_folders,tests/jobs fs/mount/jobs))
 # Each of these files is a program.

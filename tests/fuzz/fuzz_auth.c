@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "fs/ctl/migrate/migrate_auth.h"
+#include "fs/ctl/zookeeper/migrate_auth.h"
 
 extern const struct command command_import;
 

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "fs/ctl/copy/put/git.h"
+#include "fs/ctl/copy/put/submodule.h"
 #include "fs/ctl/core/subtree.h"
-#include "fs/ctl/put/git.h"
-#include "fs/ctl/put/submodule.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

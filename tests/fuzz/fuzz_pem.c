@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "fs/ctl/put/pem.h"
+#include "fs/ctl/copy/put/pem.h"
 
 #define BODY  "bm90IGEga2V5"
 #define LABEL "PRIVATE KEY-----"

@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "common/base/check.h"
-#include "fs/ctl/template/secrets_json.h"
+#include "fs/ctl/agent/template/secrets_json.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

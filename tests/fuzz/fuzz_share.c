@@ -2,7 +2,7 @@
  *
  * Fuzzes the shares of a deploy. A percentage never stands for more than all hosts, and stages never shrink.
  */
-#include "fs/ctl/deploy_machine/share.h"
+#include "fs/ctl/deploy/machine/share.h"
 
 #include <stdlib.h>
 #include <string.h>

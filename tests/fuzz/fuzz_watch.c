@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "fs/ctl/agent_machine/unit.h"
-#include "fs/ctl/install/manifest.h"
-#include "fs/ctl/watch/watch_options.h"
+#include "fs/ctl/agent/install/manifest.h"
+#include "fs/ctl/agent/machine/unit.h"
+#include "fs/ctl/agent/watch/watch_options.h"
 
 extern const struct command command_watch;
 

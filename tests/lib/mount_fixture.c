@@ -15,7 +15,7 @@
 #include "fs/mount/base/option_table.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
-#include "fs/mount/modules.h"
+#include "fs/mount/life/modules.h"
 #include "fs/mount/ops/ops.h"
 
 #define SHOWN_BYTES_MAX 32u /* An event shows only the length of longer data. */

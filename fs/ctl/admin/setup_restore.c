@@ -18,8 +18,8 @@
 #include "common/host/parse.h"
 #include "fs/ctl/admin/exchange.h"
 #include "fs/ctl/admin/program.h"
+#include "fs/ctl/copy/restore/snapshot_rows.h"
 #include "fs/ctl/core/when.h"
-#include "fs/ctl/restore/snapshot_rows.h"
 #include "server/raft/raft.h"
 
 #define PENDING_CONFIGURATION "/etc/quorumfs/.restore.conf"

@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "common/base/disk.h"
+#include "fs/ctl/agent/install/blocking.h"
+#include "fs/ctl/agent/install/preview.h"
 #include "fs/ctl/agent/room.h"
-#include "fs/ctl/install/blocking.h"
-#include "fs/ctl/install/preview.h"
 
 /* One run of the check. */
 struct run {

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/disk.h"
-#include "fs/ctl/install/blocking.h"
+#include "fs/ctl/agent/install/blocking.h"
 
 void commits_load(struct commits_file *file, const char *directory)
 {

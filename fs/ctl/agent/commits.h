@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "fs/ctl/agent_machine/agent.h"
+#include "fs/ctl/agent/machine/agent.h"
 #include "fs/ctl/core/ctl.h"
 
 struct commits_file {

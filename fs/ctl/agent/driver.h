@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "fs/ctl/watch/watch.h"
+#include "fs/ctl/agent/watch/watch.h"
 
 /* Starts the streams, and applies their changes until the watch is over, or one change with --once. */
 enum ctl_exit driver_run(struct watching *watching, const struct watch_options *options);

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "fs/ctl/watch/watch_options.h"
+#include "fs/ctl/agent/watch/watch_options.h"
 
 /* Needs a connection, and ctl->path. */
 enum ctl_exit dry_run(struct ctl *ctl, const struct watch_options *options);

@@ -7,10 +7,10 @@
 
 #include "fs/ctl/agent/context.h"
 #include "fs/ctl/agent/host_values.h"
+#include "fs/ctl/agent/install/install.h"
+#include "fs/ctl/agent/install/saved_name.h"
 #include "fs/ctl/agent/kept.h"
 #include "fs/ctl/agent/proven_values.h"
-#include "fs/ctl/install/install.h"
-#include "fs/ctl/install/saved_name.h"
 
 struct host_files {
     struct context *context;

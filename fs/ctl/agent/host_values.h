@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "fs/ctl/install/install.h"
+#include "fs/ctl/agent/install/install.h"
 
 /* The fields are those of wire.proto's ReportOp. */
 struct values_report {

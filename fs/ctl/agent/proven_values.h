@@ -11,9 +11,9 @@
  */
 #pragma once
 
-#include "fs/ctl/agent_machine/agent.h"
-#include "fs/ctl/install/render.h"
-#include "fs/ctl/install/workdir.h"
+#include "fs/ctl/agent/install/render.h"
+#include "fs/ctl/agent/install/workdir.h"
+#include "fs/ctl/agent/machine/agent.h"
 
 #define PROVEN_VALUES_MAX 2u
 

@@ -10,7 +10,7 @@
 #include <sys/statvfs.h>
 
 #include "common/base/limits.h"
-#include "fs/ctl/install/blocking.h"
+#include "fs/ctl/agent/install/blocking.h"
 
 /* Few checks need more than this. On a small disk, a quarter of it counts as enough. */
 #define ENOUGH_BYTES  (64u * MIB)

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "fs/ctl/agent/context.h"
-#include "fs/ctl/agent_machine/unit.h"
+#include "fs/ctl/agent/machine/unit.h"
 
 #define SERVICE_INSTANCES_MAX 64u /* each costs a run of systemctl in each probe */
 

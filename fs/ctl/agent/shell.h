@@ -4,8 +4,8 @@
  */
 #pragma once
 
+#include "fs/ctl/agent/template/mask.h"
 #include "fs/ctl/core/ctl.h"
-#include "fs/ctl/template/mask.h"
 
 #define SHELL_TAIL_BYTES 4096u
 #define SHELL_LONG_MS    10000u /* a command that runs longer is worth a report */

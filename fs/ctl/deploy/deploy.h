@@ -20,7 +20,7 @@
  *     140    it removes the pin, once all hosts have reported
  *
  * So the rollback is a new transaction with the old content, and the history keeps the bad version. The mark tells web1
- * to keep the old files even if its service is still unhealthy with them (fs/ctl/agent_machine/agent.h). A host on which the
+ * to keep the old files even if its service is still unhealthy with them (fs/ctl/agent/machine/agent.h). A host on which the
  * check, the reload or the probe after it fails does not wait for all this: it keeps or restores its files by itself,
  * and reports "refused". If each stage passes instead, the last one admits all hosts, and the removal of the pin
  * commits the deploy. After a failure in a later stage, the hosts go back in steps first (rollback_steps.h).
@@ -51,7 +51,7 @@
  *     deploy_context                                 struct deploy
  *
  * Below the driver, machine.h, bake.h, rollback_steps.h, policy.h, fleet.h and share.h make the decisions, in that order.
- * They are in fs/ctl/deploy_machine, and do no I/O.
+ * They are in fs/ctl/deploy/machine, and do no I/O.
  */
 #pragma once
 

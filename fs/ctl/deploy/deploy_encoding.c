@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/base/utf8.h"
-#include "fs/ctl/template/template.h"
+#include "fs/ctl/agent/template/template.h"
 
 static bool has_values(const struct subtree_node *node)
 {

@@ -7,8 +7,8 @@
 
 #include <string.h>
 
+#include "fs/ctl/core/secrets.h"
 #include "fs/ctl/deploy/deploy_earlier.h"
-#include "fs/ctl/template/secrets.h"
 
 /* True if the deploy replaces this file of secrets, or removes it with its directory. */
 static bool replaces(const struct deploy *deploy, const char *path)

@@ -5,8 +5,8 @@
  */
 #pragma once
 
+#include "fs/ctl/agent/template/template.h"
 #include "fs/ctl/deploy/deploy_context.h"
-#include "fs/ctl/template/template.h"
 
 enum sources_side {
     SOURCES_OLD,

@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "fs/ctl/agent_machine/health.h"
 #include "fs/ctl/core/ctl.h"
+#include "fs/ctl/core/local/health.h"
 #include "fs/ctl/run/descendants.h"
 
 #define PROBER_FAILURE_BYTES 80u  /* for our own words about a failed probe */

@@ -3,7 +3,7 @@
  * Tests of the agent's state machine. A script lists the expected actions, each with its result after a colon unless that
  * is a success. A star repeats an entry for as long as the machine repeats the action.
  */
-#include "fs/ctl/agent_machine/agent.h"
+#include "fs/ctl/agent/machine/agent.h"
 #include "tests/lib/test.h"
 
 #define STEPS_MAX 1000u

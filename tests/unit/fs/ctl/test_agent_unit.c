@@ -2,7 +2,7 @@
  *
  * Tests of fs/ctl/agent/unit: what the output of systemctl means.
  */
-#include "fs/ctl/agent_machine/unit.h"
+#include "fs/ctl/agent/machine/unit.h"
 #include "tests/lib/test.h"
 
 #define LOADED "LoadState=loaded\n"

@@ -2,8 +2,8 @@
  *
  * Tests of the decisions about a host's files: permissions, dropped names, patterns and submodules.
  */
-#include "fs/ctl/install/manifest.h"
-#include "fs/ctl/put/submodule.h"
+#include "fs/ctl/agent/install/manifest.h"
+#include "fs/ctl/copy/put/submodule.h"
 #include "tests/lib/test.h"
 
 static struct file_permissions make(uint32_t mode, uint32_t uid, uint32_t gid)

@@ -9,7 +9,7 @@
 #include "server/tree/rollout/rollout.h"
 #include "tests/lib/tree_steps.h"
 /* This header comes last, because its <fcntl.h> defines LOCK_READ. */
-#include "fs/ctl/rollout/rollout.h"
+#include "fs/ctl/deploy/rollout/rollout.h"
 
 #define STEPS 300u
 #define HOSTS 4u

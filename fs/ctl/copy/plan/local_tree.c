@@ -1,0 +1,394 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads a local directory. See local_tree.h.
+ *
+ * Invariants:
+ *   1. An entry that cannot be read is an error. If it were left out, `put --delete` would remove it from the tree.
+ *   2. All names and data are those of one moment. Each node is examined again after the walk, and each file whenever its
+ *      data is read. Sizes and mtimes alone would not do, because reproducible builds give all files the same mtime.
+ */
+#include "fs/ctl/copy/plan/local_tree.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fts.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "common/base/clock.h"
+#include "common/base/disk.h"
+#include "common/base/limits.h"
+#include "common/node/kind.h"
+#include "fs/ctl/core/permissions.h"
+
+#define FIRST_INO      (UINT64_C(1) << 63)
+#define KEY_FILE_BYTES (64u * KIB) /* more than a key file has */
+#define CHANGED        "it changed while it was read: try again"
+
+static enum err fail(struct local_tree *local, const char *why)
+{
+    local->why = why;
+    return ERR_IO;
+}
+
+/* A directory counts as the same while names come and go in it. */
+static uint64_t stamp_of(const struct stat *status)
+{
+    bool is_dir = S_ISDIR(status->st_mode);
+    const uint64_t fields[] = {status->st_dev, status->st_ino,
+                               is_dir ? 0 : (uint64_t)status->st_size,
+                               is_dir ? 0 : (uint64_t)clock_date_ns(&status->st_mtim),
+                               is_dir ? 0 : (uint64_t)clock_date_ns(&status->st_ctim)};
+
+    return XXH3_64bits(fields, sizeof fields);
+}
+
+/* ---- names ---- */
+
+static enum err read_target(struct local_tree *local, const char *path, struct subtree_node *node)
+{
+    char target[SHORT_PATH_BYTES_MAX];
+    ssize_t len = readlink(path, target, sizeof target);
+
+    if (len < 0) {
+        return fail(local, strerror(errno));
+    }
+    node->attr.data_bytes = (uint64_t)len;
+    node->target = strndup(target, (size_t)len);
+    return node->target != NULL ? ERR_OK : ERR_MEMORY;
+}
+
+static enum err add_entry(struct local_tree *local, FTSENT *entry)
+{
+    struct subtree *subtree = &local->subtree;
+    const struct stat *status = entry->fts_statp;
+    bool is_top = entry->fts_level == FTS_ROOTLEVEL;
+    size_t dir = is_top ? 0 : (size_t)entry->fts_parent->fts_number;
+    Wire__Attr attr =
+        *WIRE(Attr, attr, .ino = FIRST_INO + subtree->count, .kind = kind_of_mode(status->st_mode),
+              .mode = status->st_mode & ALLPERMS, .uid = status->st_uid, .gid = status->st_gid,
+              .rdev = (uint32_t)status->st_rdev);
+    char *path = NULL;
+
+    if (!is_top && S_ISREG(status->st_mode) && strcmp(entry->fts_name, SUBTREE_DATA_NAME) == 0) {
+        subtree->nodes[dir].attr.data_bytes = (uint64_t)status->st_size;
+        subtree->nodes[dir].data_stamp = stamp_of(status);
+        return ERR_OK;
+    }
+    if (!is_top && (strcmp(entry->fts_name, SUBTREE_DATA_NAME) == 0 ||
+                    strcmp(entry->fts_name, ".quorumfs") == 0)) {
+        return fail(local, "mounts reserve this name: rename or remove it");
+    }
+    if (S_ISREG(status->st_mode)) {
+        attr.data_bytes = (uint64_t)status->st_size;
+    }
+    if (is_top) {
+        path = strdup("");
+    } else if (asprintf(&path, "%s/%s", subtree->nodes[dir].path, entry->fts_name) < 0) {
+        return ERR_MEMORY;
+    }
+    entry->fts_number = (long)subtree->count;
+    enum err err = subtree_add(subtree, path, &attr);
+    if (err != ERR_OK) {
+        return err;
+    }
+    struct subtree_node *node = &subtree->nodes[subtree->count - 1];
+    node->stamp = stamp_of(status);
+    node->data_stamp = node->stamp;
+    if (S_ISLNK(status->st_mode)) {
+        return read_target(local, entry->fts_accpath, node);
+    }
+    return permissions_read_local(entry->fts_accpath, &node->acl) ? ERR_OK
+                                                                  : fail(local, strerror(errno));
+}
+
+/* Returns the path of an entry in the form of subtree_node.path. */
+static const char *path_below(const struct local_tree *local, const FTSENT *entry)
+{
+    size_t top_len = strcmp(local->real_top, "/") != 0 ? strlen(local->real_top) : 0;
+
+    return entry->fts_level != FTS_ROOTLEVEL ? entry->fts_path + top_len : "";
+}
+
+static bool is_left_out(const struct local_tree *local, const FTSENT *entry)
+{
+    const char *path = path_below(local, entry);
+    bool is_dir = entry->fts_info == FTS_D;
+
+    return subtree_excludes(&(struct subtree){.excludes = local->left_out}, path, is_dir) ||
+           subtree_excludes(&local->subtree, path, is_dir);
+}
+
+static bool read_small(const char *name, size_t len, char out[static KEY_FILE_BYTES])
+{
+    int fd = open(name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+
+    return fd >= 0 && disk_close(fd, read(fd, out, KEY_FILE_BYTES) == (ssize_t)len);
+}
+
+/* Compares the content, so that a copy of the key stays behind too. */
+static bool is_key_in_use(const struct local_tree *local, const FTSENT *entry)
+{
+    char key[KEY_FILE_BYTES];
+    char data[KEY_FILE_BYTES];
+    size_t len = local->key_bytes;
+
+    if (len == 0 || entry->fts_info != FTS_F || entry->fts_level == FTS_ROOTLEVEL ||
+        (size_t)entry->fts_statp->st_size != len) {
+        return false;
+    }
+    bool is_key = read_small(local->key_file, len, key) &&
+                  read_small(entry->fts_accpath, len, data) && memcmp(key, data, len) == 0;
+    explicit_bzero(key, sizeof key);
+    explicit_bzero(data, sizeof data);
+    return is_key;
+}
+
+static bool is_extra(const struct local_tree *local, const char *path)
+{
+    return local->extra.path != NULL && strcmp(path, local->extra.path) == 0;
+}
+
+static bool has_extra_data(const struct local_tree *local, const FTSENT *entry)
+{
+    const struct buffer *data = local->extra.original;
+
+    if (local->extra.path == NULL || entry->fts_info != FTS_F ||
+        (size_t)entry->fts_statp->st_size != data->len) {
+        return false;
+    }
+    uint8_t *found = malloc(data->len + 1);
+    int fd = open(entry->fts_accpath, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    bool is_same = found != NULL && fd >= 0 &&
+                   read(fd, found, data->len + 1) == (ssize_t)data->len &&
+                   memcmp(found, data->data, data->len) == 0;
+    free(found);
+    return disk_close(fd, is_same);
+}
+
+/* Returns true if the entry gives way to local->extra. */
+static bool warn_of_extra(const struct local_tree *local, const FTSENT *entry)
+{
+    const struct subtree *subtree = &local->subtree;
+    bool has_name = is_extra(local, path_below(local, entry));
+    bool has_data = has_extra_data(local, entry);
+
+    if (has_name != has_data) {
+        message_warn("%s is not copied, because %s %s", ESCAPED(subtree->path), local->extra.option,
+                     has_name ? "replaces it" : "has the same content");
+    }
+    return has_name || has_data;
+}
+
+static enum err add_extra(struct local_tree *local)
+{
+    struct subtree *subtree = &local->subtree;
+
+    if (local->extra.path == NULL || subtree->nodes[0].attr.kind != WIRE__KIND__KIND_DIR) {
+        return ERR_OK;
+    }
+    const Wire__Attr *top = &subtree->nodes[0].attr;
+    return subtree_add(subtree, strdup(local->extra.path),
+                       WIRE(Attr, attr, .ino = FIRST_INO + subtree->count,
+                            .kind = WIRE__KIND__KIND_FILE, .mode = S_IRUSR | S_IWUSR,
+                            .uid = top->uid, .gid = top->gid,
+                            .data_bytes = local->extra.data->len));
+}
+
+static enum err take_entry(struct local_tree *local, FTS *walk, FTSENT *entry)
+{
+    struct subtree *subtree = &local->subtree;
+
+    if (is_left_out(local, entry)) {
+        (void)fts_set(walk, entry, FTS_SKIP);
+        return ERR_OK;
+    }
+    if (subtree_join(subtree->top, path_below(local, entry), &subtree->path) != ERR_OK) {
+        return ERR_MEMORY;
+    }
+    if (is_key_in_use(local, entry)) {
+        message_warn("%s is not copied, because it is the key in use", ESCAPED(subtree->path));
+        return ERR_OK;
+    }
+    if (entry->fts_level != FTS_ROOTLEVEL && entry->fts_info != FTS_DP &&
+        warn_of_extra(local, entry)) {
+        (void)fts_set(walk, entry, FTS_SKIP);
+        return ERR_OK;
+    }
+    switch (entry->fts_info) {
+    case FTS_DP:
+        return ERR_OK;
+    case FTS_DNR:
+    case FTS_ERR:
+    case FTS_NS:
+        return fail(local, strerror(entry->fts_errno));
+    case FTS_DC:
+        return fail(local, strerror(ELOOP));
+    case FTS_SLNONE:
+        return fail(local, strerror(ENOENT));
+    default:
+        return add_entry(local, entry);
+    }
+}
+
+/* Sets `out` to the real path of a node, or of the file with its data. Sets subtree.path to the path for messages. */
+static enum err locate(struct local_tree *local, const struct subtree_node *node, bool of_data,
+                       struct buffer *out)
+{
+    const char *name = of_data && subtree_is_dir(node) ? "/" SUBTREE_DATA_NAME : "";
+    struct buffer *shown = &local->subtree.path;
+    enum err err = subtree_join(local->subtree.top, node->path, shown);
+
+    if (err == ERR_OK) {
+        err = buffer_printf(shown, "%s", name);
+    }
+    return err == ERR_OK ? buffer_printf(out, "%s%s%s", local->real_top, node->path, name) : err;
+}
+
+static enum err examine_again(struct local_tree *local)
+{
+    struct buffer path = {0};
+    struct stat status;
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; err == ERR_OK && i < local->subtree.count; i++) {
+        const struct subtree_node *node = &local->subtree.nodes[i];
+        if (is_extra(local, node->path)) {
+            continue;
+        }
+        buffer_clear(&path);
+        err = locate(local, node, /* of_data */ false, &path);
+        if (err == ERR_OK && (fstatat(AT_FDCWD, (const char *)path.data, &status,
+                                      i != 0 ? AT_SYMLINK_NOFOLLOW : 0) != 0 ||
+                              stamp_of(&status) != node->stamp)) {
+            err = fail(local, CHANGED);
+        }
+    }
+    buffer_done(&path);
+    return err;
+}
+
+enum err local_tree_read(struct local_tree *local)
+{
+    struct subtree *subtree = &local->subtree;
+    enum err err = subtree_join(subtree->top, "", &subtree->path);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    struct stat status;
+    if (local->key_file != NULL && stat(local->key_file, &status) == 0 && S_ISREG(status.st_mode)) {
+        local->key_bytes = (size_t)status.st_size;
+    }
+    /* A file needs no real path, and one behind /dev/stdin might have none. */
+    bool is_dir = stat(subtree->top, &status) == 0 && S_ISDIR(status.st_mode);
+    local->real_top = is_dir ? realpath(subtree->top, NULL) : strdup(subtree->top);
+    char *tops[] = {local->real_top, NULL};
+    FTS *walk =
+        tops[0] != NULL ? fts_open(tops, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL) : NULL;
+    if (walk == NULL) {
+        return fail(local, strerror(errno));
+    }
+    for (FTSENT *entry = NULL; err == ERR_OK;) {
+        errno = 0;
+        if ((entry = fts_read(walk)) == NULL) {
+            err = errno != 0 ? fail(local, strerror(errno)) : add_extra(local);
+            break;
+        }
+        err = take_entry(local, walk, entry);
+    }
+    (void)fts_close(walk);
+    if (err == ERR_OK) {
+        err = subtree_arrange(subtree);
+    }
+    return err == ERR_OK ? examine_again(local) : err;
+}
+
+void local_tree_done(struct local_tree *local)
+{
+    subtree_done(&local->subtree);
+    free(local->real_top);
+    local->real_top = NULL;
+}
+
+/* ---- data ---- */
+
+static enum err read_open_file(struct local_tree *local, int fd, const struct subtree_node *node,
+                               uint64_t at, size_t len, struct buffer *out)
+{
+    struct stat status;
+    ssize_t count = 1;
+
+    if (buffer_reserve(out, len) == NULL) {
+        return ERR_MEMORY;
+    }
+    while (count > 0 && out->len < len) {
+        count = pread(fd, out->data + out->len, len - out->len, (off_t)(at + out->len));
+        out->len += count > 0 ? (size_t)count : 0;
+    }
+    if (count < 0 || fstat(fd, &status) != 0) {
+        return fail(local, strerror(errno));
+    }
+    bool is_same = out->len == len && stamp_of(&status) == node->data_stamp;
+    return is_same ? ERR_OK : fail(local, CHANGED);
+}
+
+static enum err read_range(struct local_tree *local, const struct subtree_node *node, uint64_t at,
+                           size_t bytes_max, struct buffer *out)
+{
+    size_t len = MIN(node->attr.data_bytes - at, bytes_max);
+    struct buffer path = {0};
+
+    buffer_clear(out);
+    if (is_extra(local, node->path)) {
+        return buffer_append(out, local->extra.data->data + at, len);
+    }
+    enum err err = locate(local, node, /* of_data */ true, &path);
+    if (err == ERR_OK) {
+        /* O_NONBLOCK, in case a fifo has replaced the file. */
+        int fd = open((const char *)path.data,
+                      O_RDONLY | O_CLOEXEC | O_NONBLOCK | (node->path[0] != '\0' ? O_NOFOLLOW : 0));
+        err =
+            fd >= 0 ? read_open_file(local, fd, node, at, len, out) : fail(local, strerror(errno));
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+    }
+    buffer_done(&path);
+    return err;
+}
+
+enum err local_tree_chunk(struct local_tree *local, const struct subtree_node *node,
+                          uint32_t number, struct buffer *out)
+{
+    return read_range(local, node, (uint64_t)number * DATA_CHUNK_BYTES, DATA_CHUNK_BYTES, out);
+}
+
+enum err local_tree_head(struct local_tree *local, const struct subtree_node *node,
+                         size_t bytes_max, struct buffer *out)
+{
+    return read_range(local, node, 0, bytes_max, out);
+}
+
+enum err local_tree_data(struct local_tree *local, const struct subtree_node *node,
+                         struct buffer *out)
+{
+    struct buffer chunk = {0};
+    enum err err = ERR_OK;
+
+    buffer_clear(out);
+    for (uint32_t i = 0; err == ERR_OK && (uint64_t)i * DATA_CHUNK_BYTES < node->attr.data_bytes;
+         i++) {
+        err = local_tree_chunk(local, node, i, &chunk);
+        if (err == ERR_OK) {
+            err = buffer_append(out, chunk.data, chunk.len);
+        }
+    }
+    buffer_done(&chunk);
+    return err;
+}

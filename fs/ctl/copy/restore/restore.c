@@ -1,0 +1,434 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl restore: atomically restores one directory or file of a snapshot into the running ensemble. For --at, see
+ * restore_past.h; for --missing, restore_missing.h; for --into, restore_local.h.
+ *
+ * The copy is built in a staging directory (server/tree/ops/subtree.c) and then renamed into place. If the copy
+ * replaces a node, the old node moves into the staging directory. The ensemble removes the staging directory when our
+ * session ends, so nothing is left behind even if this command is killed.
+ */
+#include <string.h>
+
+#include "common/base/limits.h"
+#include "fs/ctl/copy/plan/plan_secrets.h"
+#include "fs/ctl/copy/restore/restore_copy.h"
+#include "fs/ctl/copy/restore/restore_local.h"
+#include "fs/ctl/copy/restore/restore_missing.h"
+#include "fs/ctl/copy/restore/restore_past.h"
+#include "fs/ctl/copy/restore/restore_settings.h"
+#include "fs/ctl/copy/restore/snapshot_nodes.h"
+#include "fs/ctl/copy/restore/staging.h"
+#include "fs/ctl/core/moment.h"
+#include "fs/ctl/core/node.h"
+#include "fs/ctl/core/secrets.h"
+#include "fs/ctl/core/subtree.h"
+
+#define READ_TRIES_MAX 20u
+#define NEW_NAME       "new" /* name of the copy in the staging directory */
+#define INTO           3     /* id of --into */
+
+struct restore {
+    struct ctl *ctl;
+    struct buffer from; /* path in the snapshot */
+    const char *to;     /* the target as the user gave it; ctl->path is its path in the ensemble */
+    uint64_t parent;    /* inode number of the target's directory */
+    uint64_t staging;   /* inode number of the staging directory */
+};
+
+static enum ctl_exit fail_at(const char *path, enum err err, const char *why)
+{
+    message_keep_failure(path, err, why, /* details */ NULL);
+    message_print(LOG_LEVEL_ERROR, NULL, "%s: %s", ctl_quote(path), why);
+    return CTL_FAILED;
+}
+
+/* Shows the progress and runs the loop, which keeps the session alive. */
+static void on_read(void *arg)
+{
+    static uint64_t mib;
+    struct ctl *ctl = arg;
+
+    mib++;
+    if (ctl->loop_open) {
+        (void)uv_run(&ctl->loop, UV_RUN_NOWAIT);
+    }
+    ctl_progress("reading the snapshot: %" PRIu64 " MiB", mib);
+}
+
+/* ---- the target ---- */
+
+/* The length of the path of the target's directory. */
+static size_t parent_len(const struct ctl *ctl)
+{
+    const char *path = (const char *)ctl->path.data;
+    const char *slash = strrchr(path, '/');
+
+    return slash != path ? (size_t)(slash - path) : 1;
+}
+
+/* Checks everything about the target that can be checked before the copy, and sets restore->parent. */
+static enum ctl_exit check_target(struct restore *restore)
+{
+    struct ctl *ctl = restore->ctl;
+    Wire__Attr attr;
+    uint64_t setting = 0;
+    enum err err = node_stat(ctl, AT_PATH(ctl->path.data, parent_len(ctl)), &attr);
+
+    if (err != ERR_OK) {
+        return fail_at(restore->to, err,
+                       err == ERR_NO_NODE ? "the parent directory does not exist; create it first"
+                                          : err_text(err));
+    }
+    restore->parent = attr.ino;
+    if (ctl->given['m']) {
+        return CTL_OK;
+    }
+    err = node_stat(ctl, AT_TARGET(ctl), &attr);
+    if (err == ERR_OK && !ctl->given['r']) {
+        return fail_at(restore->to, ERR_EXISTS,
+                       "already exists; restore to another path, or use --missing or --replace");
+    }
+    if (err == ERR_OK) {
+        err = staging_find_setting(ctl, wire_text(ctl_target(ctl)), &setting);
+    }
+    if (err == ERR_OK && setting == attr.ino) {
+        return fail_at(
+            restore->to, ERR_HAS_HISTORY,
+            "cannot be replaced, because its history would be lost; restore its contents "
+            "separately, or remove the setting with quorumctl history --inherit");
+    }
+    return err == ERR_NO_NODE ? CTL_OK : ctl_end(ctl, restore->to, err);
+}
+
+static enum err make_staging(struct restore *restore)
+{
+    struct ctl *ctl = restore->ctl;
+    uint64_t place = 0;
+    enum err err =
+        staging_choose(ctl, wire_bytes(ctl->path.data, parent_len(ctl)), restore->parent, &place);
+
+    return err == ERR_OK ? staging_make(ctl, place, &restore->staging) : err;
+}
+
+/* ---- the atomic step ---- */
+
+/* A directory of the target might be missing in the copy, or be a file there. */
+static enum err take_counted(void *arg, size_t item, enum err err, const Wire__Answer *answer)
+{
+    (void)arg, (void)item, (void)answer;
+    return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
+}
+
+/* Reads the target. Repeats that if one of its directories disappears meanwhile. */
+static enum err read_target(struct subtree *today)
+{
+    enum err err = ERR_BAD_VERSION;
+
+    for (unsigned tries = 0; err == ERR_BAD_VERSION && tries < READ_TRIES_MAX; tries++) {
+        subtree_done(today);
+        err = subtree_read(today);
+    }
+    return err;
+}
+
+/* Lets each directory of the copy continue the sequence numbers of the directory that it replaces, and each file the
+ * versions, so that ZooKeeper clients see an edit. */
+static enum err continue_counters(const struct subtree *today, const char *copy)
+{
+    struct pipeline pipeline = {.ctl = today->ctl, .take = take_counted};
+    struct buffer path = {0};
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; err == ERR_OK && i < today->count; i++) {
+        uint32_t creates = node_creates(&today->nodes[i].attr);
+        err = subtree_join(copy, today->nodes[i].path, &path);
+        if (err == ERR_OK && creates != 0 && path.len <= PATH_BYTES_MAX) {
+            pipeline_add(&pipeline,
+                         REQUEST_SETATTR(AT_PATH(path.data, path.len), .creates_min = creates), i,
+                         0);
+        }
+        if (err == ERR_OK && i != 0 && !subtree_is_dir(&today->nodes[i]) &&
+            path.len <= PATH_BYTES_MAX) {
+            pipeline_add(&pipeline,
+                         REQUEST_SETATTR(AT_PATH(path.data, path.len),
+                                         .version_min = today->nodes[i].attr.version + 1),
+                         i, 0);
+        }
+    }
+    enum err failed = pipeline_wait(&pipeline);
+    buffer_done(&path);
+    return err != ERR_OK ? err : failed;
+}
+
+/* Puts a link to a present file of secrets at its place in the copy. Does nothing if the copy lacks its directory. */
+static enum err keep_secrets(const struct subtree *today, const struct subtree_node *node,
+                             const char *copy)
+{
+    struct buffer path = {0};
+    enum err err = subtree_join(copy, node->path, &path);
+    Wire__Address *place = AT_PATH(path.data, path.len);
+
+    if (err == ERR_OK) {
+        err = ctl_ask(today->ctl, REQUEST_REMOVE(place), NULL);
+    }
+    if (err == ERR_OK || err == ERR_NO_NODE) {
+        err = ctl_ask(today->ctl, REQUEST_LINK(AT_INO(node->attr.ino), .to = place), NULL);
+    }
+    if (err == ERR_OK && subtree_join(today->top, node->path, &path) == ERR_OK) {
+        message_warn(PLAN_SECRETS_STAY, ESCAPED(path));
+    }
+    buffer_done(&path);
+    return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
+}
+
+static enum err carry_nodes_over(const struct subtree *today, ProtobufCBinaryData staging)
+{
+    char copy[PATH_BYTES_MAX + sizeof "/" NEW_NAME];
+
+    (void)snprintf(copy, sizeof copy, "%.*s/" NEW_NAME, (int)staging.len,
+                   (const char *)staging.data);
+    enum err err = continue_counters(today, copy);
+    for (size_t i = 1; err == ERR_OK && i < today->count; i++) {
+        const struct subtree_node *node = &today->nodes[i];
+        if (secrets_is_path(node->path) && !subtree_is_dir(node)) {
+            err = keep_secrets(today, node, copy);
+        }
+    }
+    return err;
+}
+
+/* Gives the copy what must outlast the target. A target that is too large to read, or that keeps changing, is still replaced,
+ * with a warning. But that fails with ERR_EXISTS if the copy has secrets, which may have been revoked. */
+static enum err carry_over(const struct restore *restore, const struct restore_copy *copy)
+{
+    struct ctl *ctl = restore->ctl;
+    struct subtree today = {.ctl = ctl, .top = (const char *)ctl->path.data};
+    Wire__Answer *staging = NULL;
+    enum err err = read_target(&today);
+
+    if (err == ERR_TOO_BIG || err == ERR_BAD_VERSION) {
+        subtree_done(&today);
+        if (copy->has_secrets) {
+            return ERR_EXISTS;
+        }
+        message_print(LOG_LEVEL_WARN, NULL,
+                      "%s: warning: its sequence numbers are reset to those of the snapshot, and "
+                      "any secrets in it are removed",
+                      ctl_quote(restore->to));
+        return ERR_OK;
+    }
+    if (err == ERR_OK) {
+        err = ctl_fetch(ctl, REQUEST_STATFS(AT_INO(restore->staging)), &staging);
+    }
+    if (err == ERR_OK) {
+        err = carry_nodes_over(&today, staging->name);
+    }
+    subtree_done(&today);
+    return err;
+}
+
+static enum err put_in_place(const struct restore *restore)
+{
+    struct ctl *ctl = restore->ctl;
+    Wire__Address *from = AT_NAME(restore->staging, NEW_NAME, strlen(NEW_NAME));
+    Wire__Address *to = AT_TARGET(ctl);
+    Wire__Request *request = REQUEST_RENAME(from, .to = to, .exchange = true);
+    enum err err = ERR_NO_NODE;
+
+    if (ctl->given['r']) {
+        request->restores = to->path;
+        err = ctl_ask(ctl, request, NULL);
+    }
+    if (err != ERR_NO_NODE) {
+        return err;
+    }
+    request = REQUEST_RENAME(from, .to = to, .no_replace = true);
+    request->restores = to->path;
+    return ctl_ask(ctl, request, NULL);
+}
+
+static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tree,
+                                  const struct node_attr *attr)
+{
+    const struct restore_copy_top top = {.from = *attr, .to = restore->staging, .name = NEW_NAME};
+    struct restore_copy copy = {.ctl = restore->ctl, .tree = tree};
+    enum err err = restore_copy_run(&copy, &top, 1);
+
+    if (err == ERR_OK && restore->ctl->given['r']) {
+        err = carry_over(restore, &copy);
+        if (err == ERR_EXISTS) {
+            ctl_progress_end();
+            return fail_at(restore->to, err,
+                           "is too large or too busy to keep its secrets, and those of the "
+                           "snapshot may have been revoked; restore its contents separately, or "
+                           "move it away first");
+        }
+    }
+    if (err == ERR_OK) {
+        err = put_in_place(restore);
+    }
+    ctl_progress_end();
+    const char *const made[] = {ctl_target(restore->ctl)};
+    if (err == ERR_OK && !restore_settings(&copy, (const char *)restore->from.data, made, 1)) {
+        return CTL_FAILED;
+    }
+    if (err == ERR_OK) {
+        restore_copy_print(restore->ctl, &copy.counts);
+    }
+    if (err == ERR_HAS_HISTORY) {
+        return fail_at(restore->to, err,
+                       "cannot be replaced, because a directory in it would lose its history; "
+                       "restore its contents separately, or remove that history");
+    }
+    return ctl_end(restore->ctl, restore->to, err);
+}
+
+/* ---- the command ---- */
+
+static enum ctl_exit restore_from(const struct restore *restore, struct tree *tree)
+{
+    const struct tree_identity everything = {.trusted = true};
+    const struct tree_address from = {.path = restore->from.data, .path_len = restore->from.len};
+    const char *path = (const char *)restore->from.data;
+    struct ctl *ctl = restore->ctl;
+    struct node_attr attr;
+    enum err err = tree_lookup(tree, &from, &everything, &attr, /* parent */ NULL);
+
+    if (err != ERR_OK) {
+        return fail_at(path, err, err == ERR_NO_NODE ? "is not in the snapshot" : err_text(err));
+    }
+    if (saved_is_ephemeral(&attr)) {
+        return fail_at(path, ERR_INVALID,
+                       "is ephemeral and cannot be restored without its session");
+    }
+    if (ctl->given[INTO]) {
+        return restore_local(ctl, tree, &attr, strrchr(path, '/') + 1, ctl->value[INTO]);
+    }
+    if (ctl->given['m']) {
+        return restore_missing(ctl, tree, path, &attr, restore->parent);
+    }
+    return copy_subtree(restore, tree, &attr);
+}
+
+/* Connects, and finds the errors that need no snapshot, because reading that can take long. */
+static enum ctl_exit prepare_target(struct restore *restore)
+{
+    struct ctl *ctl = restore->ctl;
+
+    if (ctl_path(ctl, restore->to, &ctl->path) == ERR_OK) {
+        ctl_prefer_socket(ctl);
+    }
+    if (!ctl_open(ctl, restore->to, /* session */ true)) {
+        return CTL_FAILED;
+    }
+    if (ctl->path.len == 1 && !ctl->given['m']) {
+        return fail_at(restore->to, ERR_INVALID,
+                       "the root cannot be replaced: restore to another path, or use --missing");
+    }
+    ctl_catch_signals(ctl);
+    if (check_target(restore) != CTL_OK) {
+        return CTL_FAILED;
+    }
+    return ctl->given['m'] ? CTL_OK : ctl_end(ctl, restore->to, make_staging(restore));
+}
+
+static enum ctl_exit run_to(struct restore *restore, const char *file)
+{
+    struct ctl *ctl = restore->ctl;
+    struct buffer error = {0};
+    struct saved *saved = NULL;
+    enum ctl_exit code = CTL_FAILED;
+
+    if (!ctl->given[INTO] && prepare_target(restore) != CTL_OK) {
+        return CTL_FAILED;
+    }
+    enum err err = saved_open(file, on_read, ctl, &saved, &error);
+    if (err == ERR_OK) {
+        code = restore_from(restore, saved_tree(saved));
+    } else {
+        (void)message_fail(NULL, err, "%s", ctl_quote((const char *)error.data));
+    }
+    saved_close(saved);
+    buffer_done(&error);
+    return code;
+}
+
+/* Returns what is wrong with the options and the number of arguments, or NULL. */
+static const char *find_misuse(const struct ctl *ctl)
+{
+    const bool *given = ctl->given;
+
+    if (given['m'] && given['r']) {
+        return "--missing and --replace exclude each other";
+    }
+    if (given[INTO] && (given[MOMENT_AT] || given['m'] || given['r'] || ctl->argc != 2)) {
+        return "--into takes only a snapshot FILE and PATH, and no other option";
+    }
+    if (given[MOMENT_AT]) {
+        return ctl->argc > 2
+                   ? "--at restores from the history: give only PATH [TO], and no snapshot FILE"
+                   : NULL;
+    }
+    if (ctl->argc < 2) {
+        return "missing argument: give either --at WHEN PATH, or a snapshot FILE and PATH";
+    }
+    if (given['n'] && !given['m']) {
+        return "--dry-run needs --at or --missing";
+    }
+    return given['f'] ? "--force needs --at" : NULL;
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    const char *misuse = find_misuse(ctl);
+
+    if (misuse != NULL) {
+        return ctl_usage(ctl, "%s", misuse);
+    }
+    if (ctl->given[MOMENT_AT]) {
+        return restore_past(ctl);
+    }
+    struct restore restore = {.ctl = ctl, .to = ctl->argv[ctl->argc - 1]};
+    enum err err = ctl_path(ctl, ctl->argv[1], &restore.from);
+    enum ctl_exit code =
+        err == ERR_OK ? run_to(&restore, ctl->argv[0]) : ctl_fail(ctl, ctl->argv[1], err);
+    buffer_done(&restore.from);
+    return code;
+}
+
+const struct command command_restore = {
+    .name = "restore",
+    .arguments = "{--at WHEN | FILE} PATH [TO]",
+    .summary = "restore a file or directory from its history or from a snapshot",
+    .help = "Restore PATH, a directory or a file, to the same path or to TO. Others see\n"
+            "nothing of it until it is complete. Existing .qsecrets in a directory stay as\n"
+            "they are. To undo an 'rm -r', use --missing.\n"
+            "\n"
+            "With --at, PATH is restored from its history, as a new change. Only what differs\n"
+            "is changed, and names created since then are removed. Ephemeral nodes stay, and\n"
+            "so do directories with their own history setting. Users can restore files that\n"
+            "they may write, on the host of a replica or with a key.\n"
+            "\n"
+            "Otherwise PATH is restored from the snapshot FILE. Ephemeral nodes and locks are\n"
+            "left out and counted. This needs root on the host of a replica, or a key with\n"
+            "--admin.\n"
+            "\n" MOMENT_HELP
+            "  -m, --missing          only bring back the names that are missing, with their\n"
+            "                         old dates; change and remove nothing. With --at, each\n"
+            "                         comes back as it was before its removal or rename\n"
+            "  -n, --dry-run          with --at or --missing: only show what would change\n"
+            "  -f, --force            with --at: restore even if the history has no room for\n"
+            "                         what is removed or overwritten; it is then emptied\n"
+            "  -r, --replace          if TO exists, replace it atomically\n"
+            "      --into DIR         write PATH of the snapshot into the local directory\n"
+            "                         DIR; this needs no replica and no root\n",
+    .options = {MOMENT_OPTION,
+                {'m', "missing", false},
+                {INTO, "into", true},
+                {'n', "dry-run", false},
+                {'f', "force", false},
+                {'r', "replace", false}},
+    .arguments_min = 1,
+    .arguments_max = 3,
+    .run = run,
+};

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl restore --missing FILE: brings back the names of a snapshot that the ensemble lacks, and changes no other.
+ */
+#pragma once
+
+#include "fs/ctl/copy/restore/restore_copy.h"
+
+/* Restores from the snapshot's node `from` to ctl->path, whose directory has the inode number `parent`. Reads the option
+ * -n (dry run). Needs a session. Prints the result or the error. */
+enum ctl_exit restore_missing(struct ctl *ctl, struct tree *tree, const char *path,
+                              const struct node_attr *from, uint64_t parent);

@@ -1,0 +1,369 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads the past subtree and the current subtree. Then plans the transaction (plan.h), sends it and prints the
+ * result. If somebody has changed the subtree meanwhile, the whole transaction fails. The current subtree is then read
+ * and compared again.
+ */
+#include "fs/ctl/copy/restore/restore_past.h"
+
+#include <string.h>
+
+#include "common/base/omap.h"
+#include "fs/ctl/copy/history/journal.h"
+#include "fs/ctl/copy/plan/plan_secrets.h"
+#include "fs/ctl/copy/restore/restore_last.h"
+#include "fs/ctl/copy/restore/restore_parts.h"
+#include "fs/ctl/core/moment.h"
+#include "fs/ctl/core/resolve.h"
+
+struct restore {
+    struct ctl *ctl;
+    const char *to;     /* the target as the user gave it; ctl->path is its path in the tree */
+    struct buffer from; /* the path in the past */
+    struct moment moment;
+    bool is_dry_run;
+    bool is_forced;
+    bool only_missing;
+    const struct restore_request *request; /* NULL if the user ran `quorumctl restore` */
+    struct subtree past;
+    struct subtree today;
+    struct plan plan;
+    uint64_t zxid; /* zxid of the transaction, or 0 if none was applied */
+    enum err err;  /* the error of the last plan */
+};
+
+/* ---- unseen directories ----
+ *
+ * A directory is "unseen" if it existed at the moment to restore, but the history does not show it. This happens if it
+ * had a history setting of its own then, which was removed later. A restore must not mistake such a directory for a
+ * newer one and delete it. A directory that merely had another path at that moment is not unseen.
+ */
+
+/* Sets *out to true if the history at `zxid` lacks the directory that is now at `path`. The directory might have been
+ * renamed since `zxid`, so the journal is used to find its old path. */
+static enum err is_unseen(struct ctl *ctl, const char *path, uint64_t zxid, bool *out)
+{
+    struct journal journal = {.ctl = ctl, .scope = path};
+    size_t later = 0; /* number of changes after `zxid` */
+    enum err err = journal_read_since(&journal, zxid, &later);
+
+    if (err == ERR_OK) {
+        const char *then = later < journal.count ? journal.changes[later].scope : journal.scope;
+        err = ctl_ask(ctl, REQUEST_LOOKUP(AT_PAST(then, strlen(then), zxid)), NULL);
+    }
+    journal_done(&journal);
+    *out = err == ERR_NO_NODE || err == ERR_NOT_DIR;
+    return *out || err == ERR_ACCESS ? ERR_OK : err;
+}
+
+/* Marks each "unseen" directory (see above) of `today` as unrecorded. Everything in such a directory is marked too.
+ * `past` and `today` have the same root. */
+static enum err mark_unseen(const struct subtree *past, struct subtree *today)
+{
+    /* the inode numbers of the past nodes whose kind allows children */
+    struct omap *seen = omap_new();
+    enum err err = seen != NULL ? ERR_OK : ERR_MEMORY;
+
+    for (size_t i = 0; err == ERR_OK && i < past->count; i++) {
+        const Wire__Attr *attr = &past->nodes[i].attr;
+        if (attr->kind == WIRE__KIND__KIND_DIR || attr->kind == WIRE__KIND__KIND_PLAIN) {
+            err = omap_put(seen, &attr->ino, sizeof attr->ino, "", 0);
+        }
+    }
+    for (size_t i = 1; err == ERR_OK && i < today->count; i++) {
+        struct subtree_node *node = &today->nodes[i];
+        node->is_unrecorded = node->is_unrecorded || today->nodes[node->parent].is_unrecorded;
+        if (node->is_unrecorded || !subtree_is_dir(node) || node->attr.czxid > past->zxid ||
+            omap_get(seen, &node->attr.ino, sizeof node->attr.ino) != NULL) {
+            continue;
+        }
+        err = subtree_join(today->top, node->path, &today->path);
+        if (err == ERR_OK) {
+            err = is_unseen(today->ctl, (const char *)today->path.data, past->zxid,
+                            &node->is_unrecorded);
+        }
+    }
+    omap_free(seen);
+    return err;
+}
+
+/* ---- the report ---- */
+
+static enum ctl_exit report(const struct restore *restore)
+{
+    const struct moment *moment = &restore->moment;
+    const struct when_text time = when_format(moment->time_ns);
+    size_t count = 0;
+
+    plan_secrets_warn(&restore->plan);
+    if (restore->ctl->json) {
+        ctl_json_print(OBJECT(FIELD("at_zxid", moment->zxid), FIELD("at_ns", moment->time_ns),
+                              FIELD("zxid", restore->zxid),
+                              FIELD("changes", plan_json(&restore->plan))));
+        return CTL_OK;
+    }
+    if (plan_print(&restore->plan, &count) != ERR_OK) {
+        return ctl_fail(restore->ctl, restore->to, ERR_MEMORY);
+    }
+    const char *what = restore->only_missing ? "what was missing from" : "the state of";
+    if (restore->plan.packed.len == 0) {
+        (void)printf("Nothing %s%s from zxid %" PRIu64 " (%s).\n", count != 0 ? "else " : "",
+                     restore->only_missing ? "is missing" : "differs", moment->zxid, time.text);
+    } else if (restore->zxid == 0) {
+        (void)printf("This would restore %s zxid %" PRIu64 " (%s). Nothing was changed.\n", what,
+                     moment->zxid, time.text);
+    } else {
+        (void)printf("Restored %s zxid %" PRIu64 " (%s) as zxid %" PRIu64 ".\n", what, moment->zxid,
+                     time.text, restore->zxid);
+    }
+    return CTL_OK;
+}
+
+/* ---- the transaction ---- */
+
+/* Fails with ERR_HISTORY_SMALL if the lost data alone exceeds the target's history. The replicas make the exact check,
+ * but not in a dry run, and only after all data is uploaded. */
+static enum err check_room(const struct restore *restore)
+{
+    const char *top = restore->today.top;
+    Wire__Answer *answer = NULL;
+    enum err err = ctl_ask(restore->ctl, REQUEST_HISTORY_READ(AT_PATH(top, strlen(top))), &answer);
+
+    if (err == ERR_OK && answer->history != NULL &&
+        restore->plan.lost_bytes > answer->history->bytes_max) {
+        err = ERR_HISTORY_SMALL;
+    }
+    ctl_free(answer);
+    return err == ERR_NO_HISTORY ? ERR_OK : err;
+}
+
+static enum err make_plan(struct restore *restore)
+{
+    struct plan *plan = &restore->plan;
+    enum err err = plan_prepare(plan, restore->ctl);
+
+    if (err == ERR_OK) {
+        err = plan_make(plan);
+    }
+    if (err == ERR_OK && plan->lost_bytes != 0 && !restore->is_forced) {
+        err = check_room(restore);
+    }
+    return err;
+}
+
+static enum err send_plan(struct restore *restore)
+{
+    const struct plan_options own = {.is_forced = restore->is_forced};
+
+    if (restore->plan.packed.len == 0 || restore->is_dry_run) {
+        return ERR_OK;
+    }
+    return plan_send(&restore->plan, restore->request != NULL ? &restore->request->options : &own,
+                     &restore->zxid);
+}
+
+static bool is_in_place(const struct restore *restore)
+{
+    return strcmp(restore->today.top, restore->past.top) == 0;
+}
+
+/* Checks whether the restore is allowed to write to the target. Also gets the attributes of the target's parent
+ * directory. On failure, prints an error and returns false. */
+static bool check_target(const struct restore *restore, Wire__Attr *out_above)
+{
+    struct ctl *ctl = restore->ctl;
+    const char *top = restore->today.top;
+    size_t above_len = (size_t)(strrchr(top, '/') - top);
+
+    if (restore->today.count != 0 && !ctl->given['r'] && !restore->only_missing &&
+        !is_in_place(restore)) {
+        (void)ctl_fail_because(ctl, restore->to, ERR_EXISTS,
+                               "already exists; restore to another path, or use --replace");
+        return false;
+    }
+    enum err err = node_stat(ctl, AT_PATH(top, above_len != 0 ? above_len : 1), out_above);
+    if (err == ERR_OK && out_above->kind != WIRE__KIND__KIND_DIR &&
+        out_above->kind != WIRE__KIND__KIND_PLAIN) {
+        err = ERR_NOT_DIR;
+    } else if (restore->today.count != 0 && err == ERR_ACCESS) {
+        /* Ignore the error. The client's key might give access only to the restored directory, and not to its
+         * parent. */
+        err = ERR_OK;
+    }
+    if (err == ERR_NO_NODE) {
+        (void)ctl_fail_because(ctl, restore->to, err,
+                               "the parent directory does not exist; restore or create it first");
+    } else if (err != ERR_OK) {
+        (void)ctl_fail(ctl, restore->to, err);
+    }
+    return err == ERR_OK;
+}
+
+/* On failure, prints an error and returns false. */
+static bool check_request(struct restore *restore)
+{
+    const struct restore_request *request = restore->request;
+
+    if (request != NULL ? request->keeps_secrets : !restore->only_missing) {
+        plan_secrets_keep(&restore->past, &restore->today, SECRETS_STAY);
+    }
+    return request == NULL || request->guard == NULL ||
+           request->guard(request->arg, &restore->past, &restore->today);
+}
+
+static enum ctl_exit compare_and_send(struct restore *restore)
+{
+    const struct restore_request *request = restore->request;
+    struct plan *plan = &restore->plan;
+
+    for (unsigned tries = 1;; tries++) {
+        plan_done(plan);
+        subtree_done(&restore->today);
+        enum err err = subtree_read(&restore->today);
+        if (err == ERR_OK && is_in_place(restore) && restore->today.zxid == 0 &&
+            !restore->only_missing) {
+            err = mark_unseen(&restore->past, &restore->today);
+        }
+        if (err == ERR_OK && request != NULL && request->wants_whole) {
+            err = restore_parts_replace(&restore->past, &restore->today);
+        }
+        if (err == ERR_BAD_VERSION && tries < PLAN_TRIES_MAX) {
+            continue;
+        }
+        if (err != ERR_OK) {
+            return subtree_fail(&restore->today, err);
+        }
+        if (restore->only_missing) {
+            err = restore_last_states(&restore->past, &restore->today);
+        }
+        if (err != ERR_OK) {
+            return subtree_fail(&restore->past, err);
+        }
+        *plan = (struct plan){.wanted = &restore->past,
+                              .current = &restore->today,
+                              .condition = request != NULL ? request->condition : NULL,
+                              .shows_modes = request != NULL && request->shows_modes,
+                              .keeps_closed = request != NULL && request->keeps_closed,
+                              .only_missing = restore->only_missing,
+                              .failed = SUBTREE_NONE};
+        if (!check_target(restore, &plan->above) || !check_request(restore)) {
+            return CTL_FAILED;
+        }
+        err = make_plan(restore);
+        if (err == ERR_OK && request != NULL && request->review != NULL &&
+            !request->review(request->arg, plan)) {
+            return CTL_FAILED;
+        }
+        if (err == ERR_OK) {
+            err = send_plan(restore);
+        }
+        if (err == ERR_OK) {
+            restore_parts_warn(plan);
+            return request != NULL ? CTL_OK : report(restore);
+        }
+        if (!plan_is_conflict(plan, err) || tries == PLAN_TRIES_MAX) {
+            restore->err = err;
+            return plan_fail(plan, restore->to, err);
+        }
+    }
+}
+
+static enum ctl_exit read_and_restore(struct restore *restore, const char *argument,
+                                      const char *from, const char *to)
+{
+    struct ctl *ctl = restore->ctl;
+    const struct omap *kept = restore->request != NULL ? restore->request->kept : NULL;
+    const char *const *excludes = restore->request != NULL ? restore->request->excludes : NULL;
+
+    restore->past = (struct subtree){.ctl = ctl,
+                                     .top = from,
+                                     .zxid = restore->moment.zxid,
+                                     .reads_acls = true,
+                                     .skipped = kept,
+                                     .excludes = excludes};
+    restore->today =
+        (struct subtree){.ctl = ctl,
+                         .top = to,
+                         .zxid = restore->request != NULL ? restore->request->base_zxid : 0,
+                         .marks_unrecorded = true,
+                         .reads_acls = true,
+                         .skipped = kept,
+                         .excludes = excludes};
+    if (restore->request != NULL && restore->request->past_excludes != NULL) {
+        restore->past.excludes = restore->request->past_excludes;
+    }
+    enum err err = subtree_read(&restore->past);
+    if (err != ERR_OK) {
+        return subtree_fail(&restore->past, err);
+    }
+    if (restore->past.count == 0 && (restore->request == NULL || !restore->request->may_remove)) {
+        return moment_end(ctl, argument, restore->moment.zxid, ERR_NO_NODE);
+    }
+    return compare_and_send(restore);
+}
+
+static enum ctl_exit run(struct restore *restore, const char *argument)
+{
+    struct ctl *ctl = restore->ctl;
+    enum err err = ctl_path(ctl, argument, &restore->from);
+
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, argument, err);
+    }
+    if (ctl_path(ctl, restore->to, &ctl->path) == ERR_OK) {
+        ctl_use_socket_if_keyless(ctl);
+    }
+    if (!ctl_open(ctl, restore->to, /* session */ !restore->is_dry_run) ||
+        ctl_end(ctl, argument, resolve_argument(ctl, argument, &restore->from)) != CTL_OK ||
+        !moment_find(ctl, &restore->from, argument, &restore->moment)) {
+        return CTL_FAILED;
+    }
+    err = moment_date(ctl, &restore->from, &restore->moment);
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, argument, err);
+    }
+    return read_and_restore(restore, argument, (const char *)restore->from.data,
+                            (const char *)ctl->path.data);
+}
+
+static void restore_done(struct restore *restore)
+{
+    plan_done(&restore->plan);
+    subtree_done(&restore->past);
+    subtree_done(&restore->today);
+    buffer_done(&restore->from);
+}
+
+enum ctl_exit restore_past(struct ctl *ctl)
+{
+    struct restore restore = {.ctl = ctl,
+                              .to = ctl->argv[ctl->argc - 1],
+                              .is_dry_run = ctl->given['n'],
+                              .is_forced = ctl->given['f'],
+                              .only_missing = ctl->given['m']};
+
+    if (!moment_parse(ctl, MOMENT_AT, &restore.moment)) {
+        return CTL_USAGE;
+    }
+    enum ctl_exit code = run(&restore, ctl->argv[0]);
+    restore_done(&restore);
+    return code;
+}
+
+enum ctl_exit restore_past_path(struct ctl *ctl, struct restore_request *request)
+{
+    struct restore restore = {.ctl = ctl,
+                              .to = request->path,
+                              .moment.zxid = request->at_zxid,
+                              .is_dry_run = request->is_dry_run,
+                              .request = request};
+    enum ctl_exit code = read_and_restore(&restore, request->path, request->path, request->path);
+
+    if (code == CTL_OK && request->done != NULL) {
+        request->done(request->arg, &restore.plan, restore.zxid);
+    }
+    request->zxid = restore.zxid;
+    request->err = restore.err;
+    restore_done(&restore);
+    return code;
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl restore --at: restores a file or directory from its history, in one transaction.
+ */
+#pragma once
+
+#include "common/base/omap.h"
+#include "fs/ctl/copy/plan/plan.h"
+
+/* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run), -r (replace), -m
+ * (missing) and -f (force). */
+enum ctl_exit restore_past(struct ctl *ctl);
+
+/* The parameters of restore_past_path, through which other quorumctl commands start a restore. */
+struct restore_request {
+    const char *path; /* path in the tree */
+    uint64_t at_zxid; /* the state to restore */
+    struct plan_options options;
+    Wire__CheckOp *condition; /* see struct plan; may be NULL */
+    const struct omap *kept;  /* the paths that stay as they are (subtree.skipped); may be NULL */
+    const char *const *excludes;      /* more of them (subtree.excludes); may be NULL */
+    const char *const *past_excludes; /* if not NULL, these replace `excludes` in the past state */
+    bool may_remove;    /* if the path did not exist at at_zxid, remove it instead of failing */
+    bool keeps_secrets; /* see SECRETS_STAY */
+    bool wants_whole;   /* see restore_parts_replace */
+    bool is_dry_run;
+    bool shows_modes;  /* see struct plan */
+    bool keeps_closed; /* the same */
+    uint64_t
+        base_zxid;     /* if not 0, a dry run compares with this state instead of the current one */
+    plan_guard *guard; /* may be NULL; called after each read of the current state */
+    plan_review *review; /* may be NULL; called after each plan, also in a dry run */
+    /* May be NULL. Called after a success, with the plan and the value of `zxid`. */
+    void (*done)(void *arg, const struct plan *plan, uint64_t zxid);
+    void *arg;     /* for these three functions */
+    uint64_t zxid; /* set to the zxid of the transaction, or to 0 if none was applied */
+    enum err err;  /* set to the error of the plan or its transaction */
+};
+
+/* Restores a path in place, using the session that is already open. Prints only errors, as plan_fail does. */
+enum ctl_exit restore_past_path(struct ctl *ctl, struct restore_request *request);
