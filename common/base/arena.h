@@ -5,12 +5,13 @@
 #pragma once
 
 #include <obstack.h>
-#include <stdlib.h>
 
-#define obstack_chunk_alloc malloc
+#include "common/base/memory.h"
+
+#define obstack_chunk_alloc xmalloc
 #define obstack_chunk_free  free
 
-/* Returns `bytes` of the arena, at most INT_MAX. Ends the program if memory runs out.
+/* Returns `bytes` of the arena, at most INT_MAX.
  *
  * glibc's macro aligns a pointer by adding to NULL, which clang's sanitizer reports. */
 __attribute__((no_sanitize("pointer-overflow"))) static inline void *

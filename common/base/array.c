@@ -13,12 +13,6 @@ void *array_grow(void *items, size_t *capacity, size_t needed, size_t item_bytes
     if (needed <= *capacity) {
         return items;
     }
-    size_t grown = MAX(MAX(needed, 2 * *capacity), CAPACITY_MIN);
-    size_t bytes = 0;
-    void *moved = __builtin_mul_overflow(grown, item_bytes, &bytes) ? NULL : realloc(items, bytes);
-    if (moved == NULL) {
-        return items;
-    }
-    *capacity = grown;
-    return moved;
+    *capacity = MAX(MAX(needed, 2 * *capacity), CAPACITY_MIN);
+    return xreallocarray(items, *capacity, item_bytes);
 }

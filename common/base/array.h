@@ -3,7 +3,7 @@
  * A growable array of any type. A zeroed array is empty. The macros evaluate `array` several times. Not thread safe.
  *
  *     ARRAY(uint64_t) inos = {0};
- *     enum err err = ARRAY_APPEND(&inos, 7);
+ *     ARRAY_APPEND(&inos, 7);
  *     for (size_t i = 0; i < inos.count; i++) { use(inos.items[i]); }
  *     ARRAY_DONE(&inos);
  */
@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "common/base/err.h"
+#include "common/base/memory.h"
 
 /* Defines `struct name`, for an array that is passed or assigned. */
 #define NAMED_ARRAY(name, type)                                   \
@@ -22,20 +23,21 @@
     }
 #define ARRAY(type) NAMED_ARRAY(, type)
 
-/* Makes room for `needed` items in all, also where the pointer and its capacity are fields of another struct. Returns
- * ERR_OK, or ERR_MEMORY and changes nothing. */
-#define ARRAY_GROW(items, capacity, needed)                                      \
-    ((items) = array_grow(items, &(capacity), needed, sizeof(typeof(*(items)))), \
-     (capacity) >= (needed) ? ERR_OK : ERR_MEMORY)
+/* Makes room for `needed` items in all, also where the pointer and its capacity are fields of another struct. */
+#define ARRAY_GROW(items, capacity, needed) \
+    ((items) = array_grow(items, &(capacity), needed, sizeof(typeof(*(items)))), array_ok())
 
-/* Appends the item. Returns ERR_OK, or ERR_MEMORY and changes nothing. */
-#define ARRAY_APPEND(array, ...)                                                      \
-    (ARRAY_GROW((array)->items, (array)->capacity, (array)->count + 1) == ERR_OK      \
-         ? ((array)->items[(array)->count] = (__VA_ARGS__), (array)->count++, ERR_OK) \
-         : ERR_MEMORY)
+#define ARRAY_APPEND(array, ...)                                        \
+    (ARRAY_GROW((array)->items, (array)->capacity, (array)->count + 1), \
+     (array)->items[(array)->count] = (__VA_ARGS__), (array)->count++, array_ok())
+
+static inline enum err array_ok(void)
+{
+    return ERR_OK;
+}
 
 /* Frees the items. The array is then empty. */
 #define ARRAY_DONE(array) (free((array)->items), (void)(*(array) = (typeof(*(array))){0}))
 
-/* Only for ARRAY_GROW. Returns the items at their new address. Without memory, they and *capacity stay as they are. */
+/* Only for ARRAY_GROW. Returns the items at their new address. */
 void *array_grow(void *items, size_t *capacity, size_t needed, size_t item_bytes);

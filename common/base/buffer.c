@@ -20,8 +20,7 @@
 /* Size of the first allocation. Most messages fit into it, so they need only one malloc. */
 #define CAPACITY_MIN 256u
 
-/* True if `len` more bytes stay within the maximum. */
-static bool has_room(const struct buffer *buffer, size_t len)
+bool buffer_has_room(const struct buffer *buffer, size_t len)
 {
     size_t max = buffer->max != 0 ? buffer->max : SIZE_MAX / 4;
 
@@ -36,25 +35,39 @@ static enum err fail(struct buffer *buffer, enum err err)
     return err;
 }
 
-/* Makes the capacity at least `needed`, doubling so that n appends cost O(n). */
-static enum err grow(struct buffer *buffer, size_t needed)
+/* Doubles the capacity, so that n appends cost O(n). */
+static size_t capacity_for(const struct buffer *buffer, size_t needed)
 {
     size_t capacity = buffer->capacity != 0 ? buffer->capacity : CAPACITY_MIN;
 
+    while (capacity < needed) {
+        capacity *= 2; /* buffer_has_room keeps `needed` far below SIZE_MAX / 2 */
+    }
+    return capacity;
+}
+
+/* Makes the capacity at least `needed`. Returns false if there is no memory. */
+static bool try_grow(struct buffer *buffer, size_t needed)
+{
     CHECK(buffer->len <= buffer->capacity);
     if (needed <= buffer->capacity) {
-        return ERR_OK;
+        return true;
     }
-    while (capacity < needed) {
-        capacity *= 2; /* has_room keeps `needed` far below SIZE_MAX / 2 */
-    }
+    size_t capacity = capacity_for(buffer, needed);
     uint8_t *data = realloc(buffer->data, capacity);
     if (data == NULL) {
-        return fail(buffer, ERR_MEMORY);
+        return false;
     }
     buffer->data = data;
     buffer->capacity = capacity;
-    return ERR_OK;
+    return true;
+}
+
+static void grow(struct buffer *buffer, size_t needed)
+{
+    if (!try_grow(buffer, needed)) {
+        memory_exhausted();
+    }
 }
 
 void buffer_done(struct buffer *buffer)
@@ -77,13 +90,10 @@ enum err buffer_append(struct buffer *buffer, const void *bytes, size_t len)
     if (len == 0) {
         return ERR_OK; /* `bytes` can be NULL here, and memcpy does not allow NULL */
     }
-    if (!has_room(buffer, len)) {
+    if (!buffer_has_room(buffer, len)) {
         return fail(buffer, ERR_TOO_BIG);
     }
-    enum err err = grow(buffer, buffer->len + len);
-    if (err != ERR_OK) {
-        return err;
-    }
+    grow(buffer, buffer->len + len);
     memcpy(buffer->data + buffer->len, bytes, len);
     buffer->len += len;
     return ERR_OK;
@@ -128,14 +138,11 @@ enum err buffer_printf(struct buffer *buffer, const char *format, ...)
     if (len < 0) {
         return fail(buffer, ERR_INVALID);
     }
-    if (!has_room(buffer, (size_t)len)) {
+    if (!buffer_has_room(buffer, (size_t)len)) {
         return fail(buffer, ERR_TOO_BIG);
     }
     /* the NUL does not count against the maximum */
-    enum err err = grow(buffer, buffer->len + (size_t)len + 1);
-    if (err != ERR_OK) {
-        return err;
-    }
+    grow(buffer, buffer->len + (size_t)len + 1);
     va_start(arguments, format);
     len = vsnprintf((char *)buffer->data + buffer->len, buffer->capacity - buffer->len, format,
                     arguments);
@@ -150,14 +157,17 @@ uint8_t *buffer_reserve(struct buffer *buffer, size_t len)
     /* Reserve at least one byte, so that an empty reservation does not return NULL. */
     size_t room = len != 0 ? len : 1;
 
-    if (!has_room(buffer, len)) {
+    if (!buffer_has_room(buffer, len)) {
         (void)fail(buffer, ERR_TOO_BIG);
         return NULL;
     }
-    if (grow(buffer, buffer->len + room) != ERR_OK) {
-        return NULL;
-    }
+    grow(buffer, buffer->len + room);
     return buffer->data + buffer->len;
+}
+
+bool buffer_try_reserve(struct buffer *buffer, size_t len)
+{
+    return buffer_has_room(buffer, len) && try_grow(buffer, buffer->len + len);
 }
 
 void buffer_consume(struct buffer *buffer, size_t len)

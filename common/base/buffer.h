@@ -6,10 +6,13 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "common/base/memory.h"
+#include "common/base/scope.h"
 
 struct buffer {
     uint8_t *data; /* owned, NULL while capacity is 0 */
@@ -21,13 +24,16 @@ struct buffer {
     enum err err;
 };
 
+/* True if `len` more bytes stay within the maximum. */
+bool buffer_has_room(const struct buffer *buffer, size_t len);
+
 /* Frees the bytes. The buffer is then empty and keeps its maximum size. */
 void buffer_done(struct buffer *buffer);
 
 /* Keeps the memory, drops the content. */
 void buffer_clear(struct buffer *buffer);
 
-/* These functions append to the buffer. On ERR_MEMORY or ERR_TOO_BIG the content is unchanged. */
+/* These functions append to the buffer. On ERR_TOO_BIG the content is unchanged. */
 enum err buffer_append(struct buffer *buffer, const void *bytes, size_t len);
 enum err buffer_append_u8(struct buffer *buffer, uint8_t value);
 enum err buffer_append_be16(struct buffer *buffer, uint16_t value);
@@ -38,9 +44,12 @@ enum err buffer_append_be64(struct buffer *buffer, uint64_t value);
 enum err buffer_printf(struct buffer *buffer, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Reserves `len` more bytes after buffer->len and returns their address. Returns NULL if there is no memory or the
+/* Reserves `len` more bytes after buffer->len and returns their address. Returns NULL only if the
  * maximum would be exceeded. buffer->len is unchanged; the caller adds the number of bytes written. */
 uint8_t *buffer_reserve(struct buffer *buffer, size_t len);
+
+/* Like buffer_reserve, but returns false if there is no memory either. Only for file data in the mount, whose writer gets ENOMEM. */
+bool buffer_try_reserve(struct buffer *buffer, size_t len) __attribute__((warn_unused_result));
 
 /* Removes the first `len` (<= buffer->len) bytes. */
 void buffer_consume(struct buffer *buffer, size_t len);

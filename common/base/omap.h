@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/memory.h"
 
 struct omap;
 
@@ -59,10 +60,10 @@ static inline int omap_compare(const void *a, size_t a_len, const void *b, size_
     return a_len < b_len ? -1 : a_len > b_len;
 }
 
-struct omap *omap_new(void); /* returns NULL if there is no memory */
+struct omap *omap_new(void);
 void omap_free(struct omap *map);
 
-/* Copies the key and the value. A NULL value stores a tombstone. On ERR_MEMORY nothing is changed. */
+/* Copies the key and the value. A NULL value stores a tombstone. */
 enum err omap_put(struct omap *map, const void *key, size_t key_len, const void *value,
                   size_t value_len);
 

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Hash tables: uthash, configured to use XXH3 and to survive failed allocations. Include this file, never <uthash.h>.
- * If HASH_ADD runs out of memory, it leaves `hh.tbl` of the added element NULL.
+ * Hash tables: uthash, configured to use XXH3 and memory.h. Include this file, never <uthash.h>.
  */
 #pragma once
 
 #include <xxhash.h>
 
-#define HASH_NONFATAL_OOM                 1
+#include "common/base/memory.h"
+
+#define uthash_fatal(message)             memory_exhausted()
 #define HASH_FUNCTION(key, key_len, hash) ((hash) = (unsigned)XXH3_64bits((key), (key_len)))
 
 #include <uthash.h>

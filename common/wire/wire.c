@@ -42,7 +42,6 @@ struct arena {
     struct chunk *newest;
     size_t bytes; /* total size of all chunks */
     size_t bytes_max;
-    bool no_memory;
     bool is_in_place; /* bytes fields point into the packed message */
 };
 
@@ -55,14 +54,10 @@ static struct arena *arena_new(size_t message_len)
 {
     /* This is enough for the structs and the bytes of most messages. */
     size_t room = aligned(2048 + message_len + message_len / 2);
-    struct chunk *chunk = malloc(sizeof(*chunk) + room);
-    struct arena *arena = NULL;
+    struct chunk *chunk = xmalloc(sizeof(*chunk) + room);
+    struct arena *arena = (struct arena *)(void *)chunk->bytes;
 
-    if (chunk == NULL) {
-        return NULL;
-    }
     *chunk = (struct chunk){.room = room, .used = aligned(sizeof(*arena))};
-    arena = (struct arena *)(void *)chunk->bytes;
     *arena = (struct arena){
         .newest = chunk,
         .bytes = room,
@@ -86,7 +81,6 @@ static void arena_free(struct arena *arena)
 static struct chunk *arena_grow(struct arena *arena, size_t len)
 {
     size_t room = len > arena->bytes ? len : arena->bytes;
-    struct chunk *chunk = NULL;
 
     if (len > arena->bytes_max - arena->bytes) {
         return NULL;
@@ -94,11 +88,7 @@ static struct chunk *arena_grow(struct arena *arena, size_t len)
     if (room > arena->bytes_max - arena->bytes) {
         room = arena->bytes_max - arena->bytes;
     }
-    chunk = malloc(sizeof(*chunk) + room);
-    if (chunk == NULL) {
-        arena->no_memory = true;
-        return NULL;
-    }
+    struct chunk *chunk = xmalloc(sizeof(*chunk) + room);
     *chunk = (struct chunk){.next = arena->newest, .room = room};
     arena->newest = chunk;
     arena->bytes += room;
@@ -383,9 +373,6 @@ static enum err unpack(const ProtobufCMessageDescriptor *type, const uint8_t *by
         return ERR_MALFORMED;
     }
     struct arena *arena = arena_new(len);
-    if (arena == NULL) {
-        return ERR_MEMORY;
-    }
     size_t used = arena->newest->used;
     bytes = len != 0 ? bytes : &nothing;
     *out = read_fast(type, arena, bytes, bytes + len);
@@ -400,9 +387,8 @@ static enum err unpack(const ProtobufCMessageDescriptor *type, const uint8_t *by
         *out = message;
         return ERR_OK;
     }
-    enum err err = message == NULL && arena->no_memory ? ERR_MEMORY : ERR_MALFORMED;
     arena_free(arena);
-    return err;
+    return ERR_MALFORMED;
 }
 
 enum err wire_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
@@ -420,9 +406,8 @@ enum err wire_unpack_strict(const ProtobufCMessageDescriptor *type, const uint8_
 enum err wire_unpack_in_place(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
                               size_t len, ProtobufCMessage **out)
 {
-    struct arena *arena = len != 0 && len <= FRAME_BYTES_MAX ? arena_new(0) : NULL;
-
-    if (arena != NULL) {
+    if (len != 0 && len <= FRAME_BYTES_MAX) {
+        struct arena *arena = arena_new(0);
         arena->is_in_place = true;
         *out = read_fast(type, arena, bytes, bytes + len);
         if (*out != NULL) {
@@ -471,15 +456,10 @@ enum err wire_pack(const ProtobufCMessage *message, struct buffer *out)
 {
     size_t len = protobuf_c_message_get_packed_size(message);
 
-    if (len > FRAME_BYTES_MAX ||
-        (out->max != 0 && (out->len > out->max || len > out->max - out->len))) {
+    if (len > FRAME_BYTES_MAX || !buffer_has_room(out, len)) {
         return ERR_TOO_BIG;
     }
-    uint8_t *to = buffer_reserve(out, len);
-    if (to == NULL) {
-        return ERR_MEMORY;
-    }
-    wire_pack_to(message, to, len);
+    wire_pack_to(message, buffer_reserve(out, len), len);
     out->len += len;
     return ERR_OK;
 }

@@ -24,7 +24,7 @@
 /* Added to the ino of a directory, this bit names the subtree promise on that directory (MirrorRead). */
 #define SUBTREE_PROMISE (1ull << 63)
 
-/* Unpacks a message and ignores unknown fields. Fails with ERR_MALFORMED or ERR_MEMORY. A message is also malformed if
+/* Unpacks a message and ignores unknown fields. Fails with ERR_MALFORMED. A message is also malformed if
  * a oneof has no body or an enum has an unknown number. */
 enum err wire_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
                      ProtobufCMessage **out);
@@ -47,7 +47,7 @@ void wire_free(ProtobufCMessage *message);
 /* Packs the message into `to`. `len` must be its packed size. */
 void wire_pack_to(const ProtobufCMessage *message, uint8_t *to, size_t len);
 
-/* Appends the packed message to `out`. On ERR_MEMORY or ERR_TOO_BIG, `out` is unchanged. */
+/* Appends the packed message to `out`. On ERR_TOO_BIG, `out` is unchanged. */
 enum err wire_pack(const ProtobufCMessage *message, struct buffer *out);
 
 /* Appends one whole frame with the message and raw_len raw bytes. */

@@ -23,15 +23,3 @@ TEST(an_array_keeps_its_items_while_it_grows_and_can_append_one_of_them)
     ARRAY_DONE(&numbers);
     assert_int_equal(numbers.count + numbers.capacity, 0);
 }
-
-TEST(an_array_that_cannot_grow_stays_as_it_is)
-{
-    ARRAY(uint64_t) numbers = {0};
-
-    assert_ok(ARRAY_APPEND(&numbers, 7));
-    size_t capacity = numbers.capacity;
-    assert_int_equal(ARRAY_GROW(numbers.items, numbers.capacity, SIZE_MAX / 4), ERR_MEMORY);
-    assert_int_equal(numbers.capacity, capacity);
-    assert_int_equal(numbers.items[0], 7);
-    ARRAY_DONE(&numbers);
-}

@@ -1,12 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of the ordered map: order, overwriting, tombstones, and random work compared with a sorted array.
- *
- * link: -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup
  */
 #include "common/base/omap.h"
 #include "tests/lib/asserts.h"
-#include "tests/lib/failing_alloc.h"
 
 #define STEPS 40000u
 
@@ -102,20 +99,6 @@ TEST_F(the_memory_of_a_large_value_is_released)
     assert_ok(omap_put(map, "k", 1, large, sizeof(large)));
     omap_remove(map, "k", 1);
     assert_true(omap_bytes(map) < 4096);
-}
-
-TEST_F(without_memory_a_longer_value_is_refused_and_a_shorter_one_is_put)
-{
-    put(map, "a", "1");
-    size_t bytes = omap_bytes(map);
-    failing_alloc = (struct failing_alloc){.nth = 1, .later_too = true};
-    assert_int_equal(omap_put(map, "b", 1, large, 64u << 10), ERR_MEMORY);
-    assert_int_equal(omap_put(map, "a", 1, large, 64u << 10), ERR_MEMORY);
-    put(map, "a", NULL);
-    failing_alloc.nth = 0;
-    assert_string_equal(entries_from(""), "a ");
-    assert_int_equal(omap_count(map), 1);
-    assert_int_equal(omap_bytes(map), bytes);
 }
 
 TEST_F(a_map_takes_all_entries_of_another_one)

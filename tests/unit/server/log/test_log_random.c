@@ -1,13 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of server/log with every fault. Random work with crashes in any file call must agree with a model. Then each
- * file call and each allocation fails in its turn.
- *
- * link: -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup
+ * file call fails in its turn.
  */
 #include <time.h>
 
-#include "tests/lib/failing_alloc.h"
 #include "tests/lib/log_fixture.h"
 
 #define ENTRIES_MAX   400u
@@ -310,58 +307,4 @@ TEST_F(each_interrupted_file_call_is_made_again)
         assert_int_equal(tested.state.last_index, 12);
     }
     assert_true(calls > 100);
-}
-
-/* Defines a file call in which no allocation fails, because the simulated disk is not under test. */
-/* NOLINTBEGIN(bugprone-macro-parentheses): the arguments are parts of a declaration. */
-#define SPARED(type, name, parameters, ...)                                 \
-    static type spared_##name parameters                                    \
-    {                                                                       \
-        size_t nth = failing_alloc.nth;                                     \
-        failing_alloc.nth = 0;                                              \
-        type result = sim_disk_io(tested.disk)->name(context, __VA_ARGS__); \
-        failing_alloc.nth = nth;                                            \
-        return result;                                                      \
-    }
-/* NOLINTEND(bugprone-macro-parentheses) */
-
-SPARED(int, open, (void *context, const char *path, int flags, mode_t mode), path, flags, mode)
-SPARED(ssize_t, pwrite, (void *context, int fd, const void *from, size_t len, off_t at), fd, from,
-       len, at)
-SPARED(int, fallocate, (void *context, int fd, off_t at, off_t len), fd, at, len)
-SPARED(int, rename, (void *context, const char *from, const char *to), from, to)
-SPARED(int, sync_dir, (void *context, const char *dir), dir)
-
-TEST_F(each_failing_allocation_is_an_error_and_loses_nothing)
-{
-    struct raft_entry *entries[64];
-    size_t nth = 0;
-
-    for (size_t i = 0; i < COUNT(entries); i++) {
-        entries[i] = new_entry(6 + i, 1, LEN);
-    }
-    for (enum err err = ERR_MEMORY; err != ERR_OK;) {
-        new_log(++nth, SEGMENT_BYTES);
-        append(1, 5, 1, 1000);
-        close_log();
-        tested.io.open = spared_open;
-        tested.io.pwrite = spared_pwrite;
-        tested.io.fallocate = spared_fallocate;
-        tested.io.rename = spared_rename;
-        tested.io.sync_dir = spared_sync_dir;
-        failing_alloc.nth = nth;
-        err = try_open();
-        for (size_t i = 0; i < COUNT(entries) && err == ERR_OK; i++) {
-            err = log_append(tested.log, &entries[i], 1);
-        }
-        if (err == ERR_OK) {
-            err = try_read(3, 100000);
-        }
-        failing_alloc.nth = 0;
-        assert_true(err == ERR_OK || err == ERR_MEMORY);
-        restart();
-        assert_true(tested.state.last_index >= (err == ERR_OK ? 69 : 5));
-    }
-    unref_entries(entries, COUNT(entries));
-    assert_true(nth > 11);
 }

@@ -1,13 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Lists of members: their encoding, their majorities, and which list may follow another (dissertation 4.1, 4.3;
- * docs/internals/consensus.md, "Members"). The last test runs the core out of memory.
- *
- * link: -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup
+ * docs/internals/consensus.md, "Members").
  */
 #include "server/raft/raft_internal.h"
 #include "tests/lib/asserts.h"
-#include "tests/lib/failing_alloc.h"
 #include "tests/lib/raft_ensemble.h"
 
 static const char *describe(const struct raft_member *m)
@@ -150,38 +147,4 @@ TEST(joint_members_lie_between_two_sets_of_voters)
     assert_ok(raft_members_between(&now, &wanted, &joint));
     assert_false(raft_members_is_joint(&joint));
     assert_int_equal(joint.last_id, 9);
-}
-
-/* Memory runs out at each allocation in turn. The core must report that or continue, and must free everything. */
-TEST(the_core_reports_a_lack_of_memory)
-{
-    const struct raft_config config =
-        ensemble_config(/* id */ 1, /* incarnation */ 100, /* seed */ 1);
-    const struct raft_start start = {.term = 1, .first_index = 2, .members = ensemble_members(1)};
-    bool failed = true;
-
-    for (size_t nth = 1; failed; nth++) {
-        assert_true(nth <= 1000);
-        struct raft_entry *entry = ensemble_entry(0, 0, "x");
-        const struct raft_event events[] = {
-            RAFT_EVENT(TICK),
-            RAFT_EVENT(TERM_SAVED, .term = 2),
-            RAFT_EVENT(READ, .context = 1),
-            RAFT_EVENT(PROPOSE, .entry = entry),
-            RAFT_EVENT(LOG_SAVED, .index = 2, .term = 2),
-            RAFT_EVENT(TICK), /* This step reports a failure of the last raft_effects. */
-        };
-        failing_alloc = (struct failing_alloc){.nth = nth, .later_too = true};
-        struct raft *raft = raft_new(&config, &start);
-        failed = raft == NULL;
-        for (size_t i = 0; i < COUNT(events) && !failed; i++) {
-            failed = raft_step(raft, &events[i]) == ERR_MEMORY;
-            (void)raft_effects(raft);
-            raft_effects_done(raft);
-        }
-        raft_free(raft);
-        failing_alloc.nth = 0;
-        assert_int_equal(entry->references, 1);
-        raft_entry_unref(entry);
-    }
 }

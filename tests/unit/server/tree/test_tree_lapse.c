@@ -5,10 +5,10 @@
 #include "server/tree/tree_internal.h"
 #include "tests/lib/tree_steps.h"
 
-#define END   UINT64_MAX /* the last byte of any node */
-#define TRY   false
-#define WAIT  true
-#define CROWD 2000u
+#define END     UINT64_MAX /* the last byte of any node */
+#define NO_WAIT false
+#define WAIT    true
+#define CROWD   2000u
 
 enum kind_of_client {
     COMMAND,
@@ -108,7 +108,7 @@ static uint64_t lapsed_holder(enum lock_type type)
 {
     uint64_t session = open_as(HARD_MOUNT);
 
-    assert_ok(flock(session, type, TRY));
+    assert_ok(flock(session, type, NO_WAIT));
     assert_true(time_out(session));
     return session;
 }
@@ -130,17 +130,17 @@ TREE_FIXTURE(prepare);
 
 TEST_F(a_session_keeps_its_unwanted_locks_and_returns_to_them)
 {
-    assert_ok(flock(mount, LOCK_WRITE, TRY));
+    assert_ok(flock(mount, LOCK_WRITE, NO_WAIT));
     assert_true(time_out(mount));
     assert_true(time_out(mount)); /* The leader may repeat its entry. */
     reopen();
     assert_int_equal(tree_lapsed_sessions(TREE), 1);
-    assert_err(flock(mount, LOCK_NONE, TRY), ERR_SESSION_MOVED);
+    assert_err(flock(mount, LOCK_NONE, NO_WAIT), ERR_SESSION_MOVED);
 
     assert_ok(attach(mount));
     expect_result(.epoch == 2, .session_attached);
     assert_int_equal(tree_lapsed_sessions(TREE), 0);
-    assert_err(flock(living, LOCK_READ, TRY), ERR_LOCKED);
+    assert_err(flock(living, LOCK_READ, NO_WAIT), ERR_LOCKED);
     assert_err(close_session(mount), ERR_SESSION_MOVED);
     assert_int_equal(count_tree_rows("L"), 1);
 }
@@ -150,8 +150,8 @@ TEST_F(a_session_ends_unless_it_has_asked_and_has_only_locks)
     uint64_t soft = open_as(SOFT_MOUNT);
     uint64_t with_node = open_as(HARD_MOUNT);
 
-    assert_ok(flock(soft, LOCK_READ, TRY));
-    assert_ok(flock(with_node, LOCK_READ, TRY));
+    assert_ok(flock(soft, LOCK_READ, NO_WAIT));
+    assert_ok(flock(with_node, LOCK_READ, NO_WAIT));
     use(with_node);
     make_ephemeral("/node", NODE_FILE);
     assert_false(time_out(soft));
@@ -163,11 +163,11 @@ TEST_F(a_session_ends_unless_it_has_asked_and_has_only_locks)
 TEST_F(a_session_lapses_with_a_thousand_locks_but_not_with_more)
 {
     for (uint64_t i = 0; i < ENDING_LOCKS_MAX; i++) {
-        assert_ok(range(mount, LOCK_WRITE, 2 * i, 2 * i, TRY));
+        assert_ok(range(mount, LOCK_WRITE, 2 * i, 2 * i, NO_WAIT));
     }
     assert_true(time_out(mount));
     assert_ok(attach(mount));
-    assert_ok(flock(mount, LOCK_WRITE, TRY));
+    assert_ok(flock(mount, LOCK_WRITE, NO_WAIT));
     assert_false(time_out(mount));
     assert_ok(fixture_close(tested, mount, /* epoch */ 2)); /* removes the last lock */
 }
@@ -176,7 +176,7 @@ TEST_F(a_session_ends_if_a_waiting_request_conflicts_with_its_lock_or_request)
 {
     uint64_t waiter = open_as(HARD_MOUNT);
 
-    assert_ok(flock(mount, LOCK_WRITE, TRY));
+    assert_ok(flock(mount, LOCK_WRITE, NO_WAIT));
     assert_ok(flock(waiter, LOCK_READ, WAIT));
     assert_ok(flock(living, LOCK_WRITE, WAIT));
     assert_false(time_out(waiter));
@@ -188,12 +188,12 @@ TEST_F(a_lapsed_request_for_a_write_lock_counts_as_waiting)
 {
     uint64_t upgrader = open_as(HARD_MOUNT);
 
-    assert_ok(range(mount, LOCK_READ, 0, END, TRY));
-    assert_ok(range(upgrader, LOCK_READ, 0, END, TRY));
+    assert_ok(range(mount, LOCK_READ, 0, END, NO_WAIT));
+    assert_ok(range(upgrader, LOCK_READ, 0, END, NO_WAIT));
     assert_ok(range(upgrader, LOCK_WRITE, 0, END, WAIT));
     assert_true(time_out(upgrader));
     assert_false(time_out(mount));
-    assert_ok(range(living, LOCK_READ, 5, 5, TRY));
+    assert_ok(range(living, LOCK_READ, 5, 5, NO_WAIT));
     assert_false(exists(upgrader));
     assert_int_equal(count_tree_rows("L"), 1);
 }
@@ -210,20 +210,20 @@ TEST_F(a_plain_close_ends_a_lapsed_session)
 
 TEST_F(no_session_lapses_that_a_restore_has_barred)
 {
-    assert_ok(flock(mount, LOCK_WRITE, TRY));
+    assert_ok(flock(mount, LOCK_WRITE, NO_WAIT));
     tree_set_origin(TREE, &(struct tree_origin){.index = last_zxid() + 1000});
     assert_false(time_out(mount));
 }
 
 TEST_AT_LEVEL(a_session_of_the_previous_level_lapses_after_its_next_attach, FEATURE_LAPSES - 1)
 {
-    assert_ok(flock(mount, LOCK_WRITE, TRY));
+    assert_ok(flock(mount, LOCK_WRITE, NO_WAIT));
     assert_err(attach(mount), ERR_MALFORMED);
     raise_level(FEATURE_LAPSES);
     assert_ok(attach(mount));
     expect_result(.session_is_mount);
     assert_true(time_out(mount));
-    assert_ok(flock(living, LOCK_WRITE, TRY));
+    assert_ok(flock(living, LOCK_WRITE, NO_WAIT));
     assert_int_equal(count_tree_rows("L"), 1);
 }
 
@@ -231,10 +231,10 @@ TEST_AT_LEVEL(a_session_of_the_previous_level_lapses_after_its_next_attach, FEAT
 
 TEST_F(the_first_try_ends_the_whole_session_and_gets_the_lock)
 {
-    assert_ok(flock(mount, LOCK_WRITE, TRY));
-    assert_ok(flock_node(mount, ROOT_INO, LOCK_WRITE, TRY));
+    assert_ok(flock(mount, LOCK_WRITE, NO_WAIT));
+    assert_ok(flock_node(mount, ROOT_INO, LOCK_WRITE, NO_WAIT));
     assert_true(time_out(mount));
-    assert_ok(flock(living, LOCK_READ, TRY));
+    assert_ok(flock(living, LOCK_READ, NO_WAIT));
     expect_result(.queued == false, .session == living, .ended_count == 1, .ended[0] == mount);
     assert_int_equal(tree_lock_count(TREE), 1);
     assert_err(attach(mount), ERR_SESSION_EXPIRED);
@@ -244,9 +244,9 @@ TEST_F(a_compatible_lock_and_a_hopeless_try_end_nothing)
 {
     uint64_t session = lapsed_holder(LOCK_READ);
 
-    assert_ok(flock(living, LOCK_READ, TRY));
-    assert_err(flock(mount, LOCK_WRITE, TRY), ERR_LOCKED);
-    assert_ok(range(mount, LOCK_WRITE, 0, END, TRY));
+    assert_ok(flock(living, LOCK_READ, NO_WAIT));
+    assert_err(flock(mount, LOCK_WRITE, NO_WAIT), ERR_LOCKED);
+    assert_ok(range(mount, LOCK_WRITE, 0, END, NO_WAIT));
     assert_true(is_lapsed(session));
 
     assert_ok(flock(mount, LOCK_WRITE, WAIT));
@@ -257,29 +257,29 @@ TEST_F(a_request_ends_only_the_sessions_whose_bytes_it_wants)
 {
     uint64_t other = open_as(HARD_MOUNT);
 
-    assert_ok(range(mount, LOCK_WRITE, 0, 9, TRY));
-    assert_ok(range(other, LOCK_WRITE, 10, 19, TRY));
+    assert_ok(range(mount, LOCK_WRITE, 0, 9, NO_WAIT));
+    assert_ok(range(other, LOCK_WRITE, 10, 19, NO_WAIT));
     assert_true(time_out(mount) && time_out(other));
-    assert_ok(range(living, LOCK_WRITE, 19, 30, TRY));
+    assert_ok(range(living, LOCK_WRITE, 19, 30, NO_WAIT));
     assert_true(is_lapsed(mount) && !exists(other));
 }
 
 TEST_F(a_lapsed_request_is_granted_and_then_gives_way_like_a_lock)
 {
-    assert_ok(flock(living, LOCK_WRITE, TRY));
+    assert_ok(flock(living, LOCK_WRITE, NO_WAIT));
     assert_ok(flock(mount, LOCK_WRITE, WAIT));
     assert_true(time_out(mount));
-    assert_ok(flock(living, LOCK_NONE, TRY));
+    assert_ok(flock(living, LOCK_NONE, NO_WAIT));
     expect_result(.grant_count == 1);
     assert_true(is_lapsed(mount));
-    assert_ok(flock(living, LOCK_WRITE, TRY));
+    assert_ok(flock(living, LOCK_WRITE, NO_WAIT));
     assert_false(exists(mount));
     assert_int_equal(count_tree_rows("L"), 1);
 }
 
 TEST_F(a_waiter_does_not_queue_behind_a_lapsed_request)
 {
-    assert_ok(flock(living, LOCK_WRITE, TRY));
+    assert_ok(flock(living, LOCK_WRITE, NO_WAIT));
     assert_ok(flock(mount, LOCK_WRITE, WAIT));
     assert_true(time_out(mount));
     assert_ok(flock(open_as(COMMAND), LOCK_READ, WAIT));
@@ -290,13 +290,13 @@ TEST_F(a_semaphore_frees_only_as_many_slots_as_it_needs)
 {
     uint64_t other = open_as(HARD_MOUNT);
 
-    assert_ok(slot(mount, 3, TRY));
-    assert_ok(slot(other, 3, TRY));
+    assert_ok(slot(mount, 3, NO_WAIT));
+    assert_ok(slot(other, 3, NO_WAIT));
     assert_true(time_out(mount) && time_out(other));
-    assert_ok(slot(living, 3, TRY));
-    assert_err(slot(open_as(COMMAND), 1, TRY), ERR_LOCKED);
+    assert_ok(slot(living, 3, NO_WAIT));
+    assert_err(slot(open_as(COMMAND), 1, NO_WAIT), ERR_LOCKED);
     assert_int_equal(tree_lapsed_sessions(TREE), 2);
-    assert_ok(slot(open_as(COMMAND), 3, TRY));
+    assert_ok(slot(open_as(COMMAND), 3, NO_WAIT));
     assert_int_equal(tree_lapsed_sessions(TREE), 1);
 }
 
@@ -316,12 +316,12 @@ TEST_F(a_test_names_a_living_holder_or_else_the_sessions_to_end)
     const struct tree_lock wanted = {.type = LOCK_WRITE, .end = END};
     struct tree_lock found;
 
-    assert_ok(flock(mount, LOCK_READ, TRY));
+    assert_ok(flock(mount, LOCK_READ, NO_WAIT));
     assert_true(time_out(mount));
     assert_int_equal(count_rivals(LOCK_READ), 0);
     assert_int_equal(count_rivals(LOCK_WRITE), 1);
     uint64_t later = open_as(COMMAND);
-    assert_ok(flock(later, LOCK_READ, TRY));
+    assert_ok(flock(later, LOCK_READ, NO_WAIT));
     assert_int_equal(count_rivals(LOCK_WRITE), 0);
     assert_true(tree_lock_conflict(TREE, file, LOCK_FLOCK, &wanted, &found));
     assert_int_equal(found.session, later);
@@ -336,7 +336,7 @@ TEST_F(all_sessions_that_one_entry_ends_keep_their_answers_for_a_week)
         sessions[i] = lapsed_holder(LOCK_READ);
         sequences[i] = tested->sequence;
     }
-    assert_ok(flock(living, LOCK_WRITE, TRY));
+    assert_ok(flock(living, LOCK_WRITE, NO_WAIT));
     expect_result(.ended_count == COUNT(sessions));
     for (size_t i = 0; i < COUNT(sessions); i++) {
         assert_true(tree_session_has_applied(TREE, sessions[i], sequences[i]));
@@ -388,8 +388,8 @@ static uint64_t lapsed_neighbour(void)
 {
     uint64_t session = open_as(HARD_MOUNT);
 
-    assert_ok(range(living, LOCK_WRITE, 1, 1, TRY));
-    assert_ok(range(session, LOCK_WRITE, 0, 0, TRY));
+    assert_ok(range(living, LOCK_WRITE, 1, 1, NO_WAIT));
+    assert_ok(range(session, LOCK_WRITE, 0, 0, NO_WAIT));
     assert_ok(range(session, LOCK_WRITE, 1, 1, WAIT));
     assert_true(time_out(session));
     use(living);
@@ -399,13 +399,13 @@ static uint64_t lapsed_neighbour(void)
 TEST_F(a_grant_that_joins_two_ranges_does_not_hide_a_rename)
 {
     uint64_t session = lapsed_neighbour();
-    assert_ok(range(living, LOCK_NONE, 1, 1, TRY));
+    assert_ok(range(living, LOCK_NONE, 1, 1, NO_WAIT));
     assert_ok(attach(session));
-    assert_ok(range(session, LOCK_NONE, 0, END, TRY));
+    assert_ok(range(session, LOCK_NONE, 0, END, NO_WAIT));
 
     session = lapsed_neighbour();
     assert_ok(rename_node("/d", "/e"));
-    assert_ok(range(living, LOCK_NONE, 1, 1, TRY));
+    assert_ok(range(living, LOCK_NONE, 1, 1, NO_WAIT));
     expect_no_return(session);
 }
 
@@ -454,7 +454,7 @@ static void expect_linear_work(bool crowd_waits)
 {
     static uint64_t sessions[CROWD];
 
-    assert_ok(flock(living, crowd_waits ? LOCK_WRITE : LOCK_READ, TRY));
+    assert_ok(flock(living, crowd_waits ? LOCK_WRITE : LOCK_READ, NO_WAIT));
     plain_kv = TREE->kv;
     TREE->kv.scan = counting_scan;
     rows_seen = 0;
@@ -499,9 +499,9 @@ TEST_F(a_granted_or_queued_lock_makes_the_file_of_a_mount_persistent)
     uint64_t soft = open_as(SOFT_MOUNT);
     uint64_t ino = make_owned(soft, "/locks/f", NODE_FILE);
 
-    assert_ok(flock_node(living, ino, LOCK_NONE, TRY));
+    assert_ok(flock_node(living, ino, LOCK_NONE, NO_WAIT));
     expect_attr("/locks/f", .owner == soft);
-    assert_ok(flock_node(living, ino, LOCK_READ, TRY));
+    assert_ok(flock_node(living, ino, LOCK_READ, NO_WAIT));
     expect_result(.change_count == 1, .changes[0].kind == CHANGE_ATTR, .changes[0].attr.owner == 0);
     assert_int_equal(tree_session_ephemerals(TREE, soft), 0);
     assert_ok(close_session(soft));
@@ -514,7 +514,7 @@ TEST_F(a_lock_keeps_all_names_of_a_file_and_no_history_shows_them_earlier)
     file = make_owned(mount, "/locks/tmp", NODE_FILE);
     assert_ok(link_node("/locks/tmp", "/locks/f"));
     uint64_t before = last_zxid();
-    assert_ok(range(mount, LOCK_WRITE, 0, END, TRY));
+    assert_ok(range(mount, LOCK_WRITE, 0, END, NO_WAIT));
     expect_result(.change_count == 2);
     uint64_t after = last_zxid();
     assert_true(time_out(mount));
@@ -538,10 +538,10 @@ TEST_F(a_lock_leaves_other_ephemeral_nodes_to_their_sessions)
     inos[5] = make_owned(mount, "/locks/moved", NODE_FILE);
     assert_ok(rename_node("/locks/moved", "/locks/dir/moved"));
     for (size_t i = 0; i < COUNT(inos); i++) {
-        assert_ok(flock_node(mount, inos[i], LOCK_WRITE, TRY));
+        assert_ok(flock_node(mount, inos[i], LOCK_WRITE, NO_WAIT));
         expect_result(.change_count == 0);
     }
     file = make_owned(mount, "/locks/slots", NODE_FILE);
-    assert_ok(slot(mount, 2, TRY));
+    assert_ok(slot(mount, 2, NO_WAIT));
     expect_result(.change_count == 0);
 }

@@ -10,7 +10,7 @@
 
 #define SESSIONS 3u
 #define END      UINT64_MAX /* the last byte of any node */
-#define TRY      false
+#define NO_WAIT  false
 #define WAIT     true
 
 /* The tests name these sessions by their index. The sessions share one series of sequence numbers. */
@@ -91,84 +91,84 @@ static bool is_free(enum lock_space space, enum lock_type type, uint64_t start, 
 
 TEST_F(readers_share_a_lock_and_a_writer_is_alone)
 {
-    assert_ok(flock(0, LOCK_READ, TRY));
-    assert_ok(flock(1, LOCK_READ, TRY));
-    assert_err(flock(2, LOCK_WRITE, TRY), ERR_LOCKED);
-    assert_ok(flock(0, LOCK_NONE, TRY));
-    assert_err(flock(2, LOCK_WRITE, TRY), ERR_LOCKED);
-    assert_ok(flock(1, LOCK_NONE, TRY));
-    assert_ok(flock(2, LOCK_WRITE, TRY));
-    assert_err(flock(0, LOCK_READ, TRY), ERR_LOCKED);
+    assert_ok(flock(0, LOCK_READ, NO_WAIT));
+    assert_ok(flock(1, LOCK_READ, NO_WAIT));
+    assert_err(flock(2, LOCK_WRITE, NO_WAIT), ERR_LOCKED);
+    assert_ok(flock(0, LOCK_NONE, NO_WAIT));
+    assert_err(flock(2, LOCK_WRITE, NO_WAIT), ERR_LOCKED);
+    assert_ok(flock(1, LOCK_NONE, NO_WAIT));
+    assert_ok(flock(2, LOCK_WRITE, NO_WAIT));
+    assert_err(flock(0, LOCK_READ, NO_WAIT), ERR_LOCKED);
 }
 
 TEST_F(flocks_and_ranges_do_not_conflict)
 {
-    assert_ok(flock(0, LOCK_WRITE, TRY));
-    assert_ok(range(1, 1, LOCK_WRITE, 0, END, TRY));
+    assert_ok(flock(0, LOCK_WRITE, NO_WAIT));
+    assert_ok(range(1, 1, LOCK_WRITE, 0, END, NO_WAIT));
 }
 
 TEST_F(waiters_are_served_in_order)
 {
-    assert_ok(flock(0, LOCK_WRITE, TRY));
+    assert_ok(flock(0, LOCK_WRITE, NO_WAIT));
     uint64_t first = queued(flock(1, LOCK_READ, WAIT));
-    assert_ok(range(1, 1, LOCK_WRITE, 0, 0, TRY));
+    assert_ok(range(1, 1, LOCK_WRITE, 0, 0, NO_WAIT));
     uint64_t second = queued(flock(2, LOCK_READ, WAIT));
-    assert_ok(flock(0, LOCK_NONE, TRY));
+    assert_ok(flock(0, LOCK_NONE, NO_WAIT));
     expect_grants(first, second);
     assert_false(tree_lock_waits(TREE, ROOT_INO, LOCK_FLOCK, first));
     assert_int_equal(RESULT.grants[0].session, sessions[1]);
 
     uint64_t writer = queued(flock(0, LOCK_WRITE, WAIT));
-    assert_ok(flock(1, LOCK_NONE, TRY));
+    assert_ok(flock(1, LOCK_NONE, NO_WAIT));
     expect_grants(0, 0);
-    assert_err(flock(1, LOCK_READ, TRY), ERR_LOCKED); /* It must not overtake the writer. */
-    assert_ok(flock(2, LOCK_NONE, TRY));
+    assert_err(flock(1, LOCK_READ, NO_WAIT), ERR_LOCKED); /* It must not overtake the writer. */
+    assert_ok(flock(2, LOCK_NONE, NO_WAIT));
     expect_grants(writer, 0);
     assert_int_equal(tree_lock_fence(TREE, ROOT_INO), RESULT.zxid);
 }
 
 TEST_F(the_holder_of_a_lock_is_not_queued_behind_its_waiters)
 {
-    assert_ok(range(0, 1, LOCK_READ, 0, 9, TRY));
+    assert_ok(range(0, 1, LOCK_READ, 0, 9, NO_WAIT));
     queued(range(1, 1, LOCK_WRITE, 0, 9, WAIT));
-    assert_ok(range(0, 1, LOCK_WRITE, 0, 9, TRY));
+    assert_ok(range(0, 1, LOCK_WRITE, 0, 9, NO_WAIT));
     assert_false(is_free(LOCK_RANGE, LOCK_READ, 0, 0));
 }
 
 TEST_F(an_flock_that_cannot_be_converted_is_lost)
 {
-    assert_ok(flock(0, LOCK_READ, TRY));
-    assert_ok(flock(1, LOCK_READ, TRY));
-    assert_err(flock(0, LOCK_WRITE, TRY), ERR_LOCKED);
-    assert_ok(flock(1, LOCK_NONE, TRY));
+    assert_ok(flock(0, LOCK_READ, NO_WAIT));
+    assert_ok(flock(1, LOCK_READ, NO_WAIT));
+    assert_err(flock(0, LOCK_WRITE, NO_WAIT), ERR_LOCKED);
+    assert_ok(flock(1, LOCK_NONE, NO_WAIT));
     assert_true(is_free(LOCK_FLOCK, LOCK_WRITE, 0, END));
-    assert_ok(flock(1, LOCK_WRITE, TRY));
-    assert_ok(flock(1, LOCK_READ, TRY));
+    assert_ok(flock(1, LOCK_WRITE, NO_WAIT));
+    assert_ok(flock(1, LOCK_READ, NO_WAIT));
     assert_true(is_free(LOCK_FLOCK, LOCK_READ, 0, END));
 }
 
 TEST_F(ranges_are_split_and_joined)
 {
-    assert_ok(range(0, 1, LOCK_WRITE, 0, 99, TRY));
-    assert_ok(range(0, 1, LOCK_NONE, 40, 59, TRY));
+    assert_ok(range(0, 1, LOCK_WRITE, 0, 99, NO_WAIT));
+    assert_ok(range(0, 1, LOCK_NONE, 40, 59, NO_WAIT));
     assert_true(is_free(LOCK_RANGE, LOCK_WRITE, 40, 59));
     assert_false(is_free(LOCK_RANGE, LOCK_READ, 39, 39));
     assert_false(is_free(LOCK_RANGE, LOCK_READ, 60, 60));
-    assert_ok(range(0, 1, LOCK_READ, 10, 19, TRY));
+    assert_ok(range(0, 1, LOCK_READ, 10, 19, NO_WAIT));
     assert_true(is_free(LOCK_RANGE, LOCK_READ, 10, 19));
 
-    assert_ok(range(0, 1, LOCK_WRITE, 10, 59, TRY));
+    assert_ok(range(0, 1, LOCK_WRITE, 10, 59, NO_WAIT));
     assert_false(is_free(LOCK_RANGE, LOCK_READ, 0, END));
     expect_fields(conflict, .start == 0, .end == 99, .session == sessions[0]);
-    assert_ok(range(0, 1, LOCK_NONE, 0, END, TRY));
+    assert_ok(range(0, 1, LOCK_NONE, 0, END, NO_WAIT));
     assert_true(is_free(LOCK_RANGE, LOCK_WRITE, 0, END));
 }
 
 TEST_F(a_wait_that_would_deadlock_is_refused)
 {
-    assert_ok(range(0, 1, LOCK_WRITE, 0, 0, TRY));
-    assert_ok(range(1, 1, LOCK_WRITE, 1, 1, TRY));
-    assert_ok(range(2, 7, LOCK_WRITE, 2, 2, TRY));
+    assert_ok(range(0, 1, LOCK_WRITE, 0, 0, NO_WAIT));
+    assert_ok(range(1, 1, LOCK_WRITE, 1, 1, NO_WAIT));
+    assert_ok(range(2, 7, LOCK_WRITE, 2, 2, NO_WAIT));
     queued(range(0, 1, LOCK_WRITE, 1, 1, WAIT));
     queued(range(1, 1, LOCK_WRITE, 2, 2, WAIT));
     assert_err(range(2, 7, LOCK_READ, 0, 0, WAIT), ERR_DEADLOCK);
@@ -178,7 +178,7 @@ TEST_F(a_wait_that_would_deadlock_is_refused)
 /* Two threads of one process wait for a lock, and another process is between them. Returns the last answer. */
 static enum err wait_twice_around_another(void)
 {
-    assert_ok(range(0, 1, LOCK_WRITE, 0, END, TRY));
+    assert_ok(range(0, 1, LOCK_WRITE, 0, END, NO_WAIT));
     queued(range(1, 1, LOCK_WRITE, 0, END, WAIT));
     queued(range(2, 1, LOCK_WRITE, 0, END, WAIT));
     return range(1, 1, LOCK_WRITE, 0, END, WAIT);
@@ -196,7 +196,7 @@ TEST_F(a_reader_passes_a_writer_if_the_holder_waits_for_that_reader)
 {
     make_file("/f", "");
     uint64_t other = RESULT.ino;
-    assert_ok(range(0, 1, LOCK_READ, 0, END, TRY));
+    assert_ok(range(0, 1, LOCK_READ, 0, END, NO_WAIT));
     uint64_t writer = queued(range(1, 1, LOCK_WRITE, 0, END, WAIT));
     tested->session = sessions[2];
     assert_ok(lock_with(LOCK_RANGE, LOCK_WRITE, .ino = other, .owner = 1));
@@ -212,7 +212,7 @@ TEST_F(a_reader_passes_a_writer_if_the_holder_waits_for_that_reader)
 
 TEST_F(a_cancelled_request_no_longer_waits)
 {
-    assert_ok(flock(0, LOCK_READ, TRY));
+    assert_ok(flock(0, LOCK_READ, NO_WAIT));
     uint64_t writer = queued(flock(1, LOCK_WRITE, WAIT));
     uint64_t reader = queued(flock(2, LOCK_READ, WAIT));
     assert_ok(cancel_ticket(2, LOCK_FLOCK, writer)); /* The ticket is another session's. */
@@ -221,19 +221,19 @@ TEST_F(a_cancelled_request_no_longer_waits)
     assert_err(cancel_ticket(1, LOCK_FLOCK, writer), ERR_CANCELED);
     expect_grants(reader, 0);
     assert_ok(cancel_ticket(2, LOCK_FLOCK, reader));
-    assert_ok(flock(0, LOCK_NONE, TRY));
+    assert_ok(flock(0, LOCK_NONE, NO_WAIT));
     assert_false(is_free(LOCK_FLOCK, LOCK_WRITE, 0, END));
 }
 
 TEST_F(a_repeated_answer_says_whether_the_request_still_waits)
 {
-    assert_ok(flock(0, LOCK_WRITE, TRY));
+    assert_ok(flock(0, LOCK_WRITE, NO_WAIT));
     uint64_t ticket = queued(flock(1, LOCK_WRITE, WAIT));
     tested->sequence--;
     assert_ok(flock(1, LOCK_WRITE, WAIT));
     expect_result(.replayed, .queued, .zxid == ticket);
 
-    assert_ok(flock(0, LOCK_NONE, TRY));
+    assert_ok(flock(0, LOCK_NONE, NO_WAIT));
     tested->sequence -= 2;
     assert_ok(flock(1, LOCK_WRITE, WAIT));
     expect_result(.replayed, .queued == false);
@@ -241,9 +241,9 @@ TEST_F(a_repeated_answer_says_whether_the_request_still_waits)
 
 TEST_F(the_end_of_a_session_passes_its_locks_on)
 {
-    assert_ok(flock(0, LOCK_WRITE, TRY));
+    assert_ok(flock(0, LOCK_WRITE, NO_WAIT));
     for (size_t i = 0; i < 50; i++) {
-        assert_ok(range(0, i, LOCK_WRITE, 2 * i, 2 * i, TRY));
+        assert_ok(range(0, i, LOCK_WRITE, 2 * i, 2 * i, NO_WAIT));
     }
     queued(flock(1, LOCK_WRITE, WAIT));
     uint64_t ticket = queued(flock(2, LOCK_WRITE, WAIT));
@@ -280,7 +280,7 @@ TEST_F(an_untrusted_client_locks_a_removed_file)
 TEST_F(malformed_locks_are_refused)
 {
     assert_err(lock_with(/* space */ 0, LOCK_NONE), ERR_MALFORMED);
-    assert_err(range(0, 1, LOCK_READ, 5, 4, TRY), ERR_MALFORMED);
+    assert_err(range(0, 1, LOCK_READ, 5, 4, NO_WAIT), ERR_MALFORMED);
     assert_err(range(0, 1, LOCK_NONE, 0, 4, WAIT), ERR_MALFORMED);
     assert_err(lock_with(LOCK_FLOCK, LOCK_READ, .end = 0), ERR_MALFORMED);
     assert_err(lock_with(LOCK_FLOCK, LOCK_READ, .end = END, .cancel = 1), ERR_MALFORMED);
@@ -303,13 +303,13 @@ TEST_F(the_number_of_locks_of_a_session_is_limited)
 
     make_numbered_files("/", last);
     for (uint64_t ino = 1; ino < last; ino++) {
-        assert_ok(flock_node(0, ino, LOCK_WRITE, TRY));
+        assert_ok(flock_node(0, ino, LOCK_WRITE, NO_WAIT));
     }
-    assert_err(flock_node(0, last, LOCK_WRITE, TRY), ERR_LOCKS_FULL);
+    assert_err(flock_node(0, last, LOCK_WRITE, NO_WAIT), ERR_LOCKS_FULL);
     assert_err(flock_node(0, last, LOCK_WRITE, WAIT), ERR_LOCKS_FULL);
     assert_ok(flock_node(1, last, LOCK_WRITE, WAIT));
-    assert_ok(flock_node(0, 1, LOCK_NONE, TRY));
-    assert_ok(flock_node(0, 1, LOCK_WRITE, TRY));
+    assert_ok(flock_node(0, 1, LOCK_NONE, NO_WAIT));
+    assert_ok(flock_node(0, 1, LOCK_WRITE, NO_WAIT));
     assert_int_equal(err_errno(ERR_LOCKS_FULL), ENOLCK);
 }
 
@@ -318,14 +318,14 @@ TEST_F(locks_from_before_a_level_are_passed_on_after_it)
 {
     start_tree(FEATURE_FILES);
     open_sessions();
-    assert_ok(flock(0, LOCK_WRITE, TRY));
+    assert_ok(flock(0, LOCK_WRITE, NO_WAIT));
     uint64_t first = queued(flock(1, LOCK_WRITE, WAIT));
     raise_level(FEATURE_ZOOKEEPER);
     uint64_t second = queued(flock(2, LOCK_WRITE, WAIT));
-    assert_ok(flock(0, LOCK_NONE, TRY));
+    assert_ok(flock(0, LOCK_NONE, NO_WAIT));
     expect_grants(first, 0);
     raise_level(FEATURE_CLIENTS);
-    assert_ok(flock(1, LOCK_NONE, TRY));
+    assert_ok(flock(1, LOCK_NONE, NO_WAIT));
     expect_grants(second, 0);
 }
 
@@ -337,13 +337,13 @@ TEST_F(a_write_under_a_lock_is_refused_when_the_lock_is_gone)
     open_sessions();
     make_file("/f", NULL);
     uint64_t ino = RESULT.ino;
-    assert_ok(flock_node(0, ino, LOCK_READ, TRY));
+    assert_ok(flock_node(0, ino, LOCK_READ, NO_WAIT));
     uint64_t fence = RESULT.zxid;
     assert_ok(write_under(fence));
-    assert_ok(flock_node(0, ino, LOCK_WRITE, TRY));
+    assert_ok(flock_node(0, ino, LOCK_WRITE, NO_WAIT));
     assert_ok(write_under(fence)); /* A converted lock is still the lock of this session. */
 
-    assert_ok(flock_node(0, ino, LOCK_NONE, TRY));
+    assert_ok(flock_node(0, ino, LOCK_NONE, NO_WAIT));
     assert_err(write_under(fence), ERR_LOCK_LOST);
     assert_ok(write_under(0)); /* This write was made without a lock. */
 
@@ -392,7 +392,7 @@ TEST_F(holders_and_waiters_of_a_node_are_listed_with_their_times)
                     "range held 1 0 5003;");
 
     /* A granted waiter is listed with the time of its grant. */
-    assert_ok(flock(0, LOCK_NONE, TRY));
+    assert_ok(flock(0, LOCK_NONE, NO_WAIT));
     expect_locks(3, "flock held 1 41 5004;flock waits 2 42 5002;range held 1 0 5003;");
 }
 
@@ -400,7 +400,7 @@ TEST_F(holders_and_waiters_of_a_node_are_listed_with_their_times)
 
 TEST_F(a_lock_whose_command_is_cancelled_is_released)
 {
-    assert_ok(flock(0, LOCK_WRITE, TRY));
+    assert_ok(flock(0, LOCK_WRITE, NO_WAIT));
     uint64_t command = tested->sequence;
     uint64_t ticket = queued(flock(1, LOCK_WRITE, WAIT));
     assert_err(cancel_command(0, command), ERR_CANCELED);
@@ -408,22 +408,22 @@ TEST_F(a_lock_whose_command_is_cancelled_is_released)
     assert_err(cancel_command(0, command), ERR_CANCELED);
     expect_grants(0, 0);
 
-    assert_ok(range(0, 1, LOCK_READ, 3, 5, TRY));
+    assert_ok(range(0, 1, LOCK_READ, 3, 5, NO_WAIT));
     assert_err(cancel_command(0, tested->sequence), ERR_CANCELED);
-    assert_ok(slot(0, 1, 1, TRY));
+    assert_ok(slot(0, 1, 1, NO_WAIT));
     assert_err(cancel_command(0, tested->sequence), ERR_CANCELED);
     assert_int_equal(tree_session_locks(TREE, sessions[0]), 0);
 }
 
 TEST_F(a_wait_whose_command_is_cancelled_ends_even_if_it_was_granted)
 {
-    assert_ok(flock(0, LOCK_WRITE, TRY));
+    assert_ok(flock(0, LOCK_WRITE, NO_WAIT));
     queued(flock(1, LOCK_WRITE, WAIT));
     uint64_t command = tested->sequence;
     queued(flock(2, LOCK_WRITE, WAIT));
     assert_err(cancel_command(2, tested->sequence), ERR_CANCELED);
 
-    assert_ok(flock(0, LOCK_NONE, TRY));
+    assert_ok(flock(0, LOCK_NONE, NO_WAIT));
     assert_false(is_free(LOCK_FLOCK, LOCK_WRITE, 0, END));
     assert_err(cancel_command(1, command), ERR_CANCELED);
     assert_true(is_free(LOCK_FLOCK, LOCK_WRITE, 0, END));
@@ -431,17 +431,17 @@ TEST_F(a_wait_whose_command_is_cancelled_ends_even_if_it_was_granted)
 
 TEST_F(a_cancel_keeps_a_lock_that_comes_from_an_earlier_or_later_command)
 {
-    assert_ok(flock(0, LOCK_WRITE, TRY));
+    assert_ok(flock(0, LOCK_WRITE, NO_WAIT));
     uint64_t first = tested->sequence;
-    assert_ok(flock(0, LOCK_WRITE, TRY));
+    assert_ok(flock(0, LOCK_WRITE, NO_WAIT));
     assert_ok(cancel_command(0, tested->sequence));
-    assert_ok(flock(0, LOCK_NONE, TRY));
-    assert_ok(flock(0, LOCK_WRITE, TRY));
+    assert_ok(flock(0, LOCK_NONE, NO_WAIT));
+    assert_ok(flock(0, LOCK_WRITE, NO_WAIT));
     assert_ok(cancel_command(0, first));
     assert_false(is_free(LOCK_FLOCK, LOCK_READ, 0, END));
 
-    assert_ok(range(0, 1, LOCK_READ, 0, 9, TRY));
-    assert_ok(range(0, 1, LOCK_READ, 5, 19, TRY));
+    assert_ok(range(0, 1, LOCK_READ, 0, 9, NO_WAIT));
+    assert_ok(range(0, 1, LOCK_READ, 5, 19, NO_WAIT));
     assert_ok(cancel_command(0, tested->sequence));
     assert_false(is_free(LOCK_RANGE, LOCK_WRITE, 0, 9));
 }
@@ -450,55 +450,55 @@ TEST_F(a_cancel_keeps_a_lock_that_comes_from_an_earlier_or_later_command)
 
 TEST_F(a_semaphore_admits_as_many_holders_as_each_request_allows)
 {
-    assert_ok(slot(0, 1, 2, TRY));
+    assert_ok(slot(0, 1, 2, NO_WAIT));
     assert_true(is_free(LOCK_SLOTS, LOCK_WRITE, 0, 2));
-    assert_ok(slot(1, 1, 2, TRY));
+    assert_ok(slot(1, 1, 2, NO_WAIT));
     assert_false(is_free(LOCK_SLOTS, LOCK_WRITE, 0, 2));
     assert_int_equal(conflict.session, sessions[1]);
     assert_int_equal(tree_lock_fence(TREE, ROOT_INO), RESULT.zxid);
-    assert_err(slot(0, 2, 2, TRY), ERR_LOCKED);
-    assert_err(slot(2, 1, 2, TRY), ERR_LOCKED);
-    assert_ok(slot(2, 1, 3, TRY));
-    assert_ok(flock(2, LOCK_WRITE, TRY)); /* Locks of the other spaces do not conflict. */
+    assert_err(slot(0, 2, 2, NO_WAIT), ERR_LOCKED);
+    assert_err(slot(2, 1, 2, NO_WAIT), ERR_LOCKED);
+    assert_ok(slot(2, 1, 3, NO_WAIT));
+    assert_ok(flock(2, LOCK_WRITE, NO_WAIT)); /* Locks of the other spaces do not conflict. */
 
-    assert_ok(slot(0, 1, 0, TRY));
-    assert_err(slot(0, 2, 2, TRY), ERR_LOCKED);
-    assert_ok(slot(1, 1, 0, TRY));
-    assert_ok(slot(0, 2, 2, TRY));
+    assert_ok(slot(0, 1, 0, NO_WAIT));
+    assert_err(slot(0, 2, 2, NO_WAIT), ERR_LOCKED);
+    assert_ok(slot(1, 1, 0, NO_WAIT));
+    assert_ok(slot(0, 2, 2, NO_WAIT));
 }
 
 TEST_F(the_holder_of_a_slot_keeps_it_when_asking_again)
 {
-    assert_ok(slot(0, 1, 1, TRY));
+    assert_ok(slot(0, 1, 1, NO_WAIT));
     uint64_t fence = tree_lock_fence(TREE, ROOT_INO);
     assert_ok(slot(0, 1, 1, WAIT));
     assert_false(RESULT.queued);
     assert_int_equal(tree_lock_fence(TREE, ROOT_INO), fence);
-    assert_ok(slot(0, 1, 0, TRY));
+    assert_ok(slot(0, 1, 0, NO_WAIT));
     assert_int_equal(tree_lock_fence(TREE, ROOT_INO), 0);
-    assert_ok(slot(0, 1, 0, TRY));
+    assert_ok(slot(0, 1, 0, NO_WAIT));
 }
 
 TEST_F(slots_are_granted_in_the_order_of_the_requests)
 {
-    assert_ok(slot(0, 1, 2, TRY));
-    assert_ok(slot(0, 2, 2, TRY));
+    assert_ok(slot(0, 1, 2, NO_WAIT));
+    assert_ok(slot(0, 2, 2, NO_WAIT));
     uint64_t first = queued(slot(1, 1, 1, WAIT));  /* It needs both holders to release. */
     uint64_t second = queued(slot(2, 1, 5, WAIT)); /* It would fit, but must not overtake. */
-    assert_err(slot(2, 2, 5, TRY), ERR_LOCKED);
+    assert_err(slot(2, 2, 5, NO_WAIT), ERR_LOCKED);
     uint64_t third = queued(slot(2, 3, 2, WAIT));
 
-    assert_ok(slot(0, 1, 0, TRY));
+    assert_ok(slot(0, 1, 0, NO_WAIT));
     expect_grants(0, 0);
-    assert_ok(slot(0, 2, 0, TRY));
+    assert_ok(slot(0, 2, 0, NO_WAIT));
     expect_grants(first, second);
-    assert_ok(slot(1, 1, 0, TRY));
+    assert_ok(slot(1, 1, 0, NO_WAIT));
     expect_grants(third, 0);
 }
 
 TEST_F(a_wait_for_a_slot_can_be_repeated_and_cancelled)
 {
-    assert_ok(slot(0, 1, 1, TRY));
+    assert_ok(slot(0, 1, 1, NO_WAIT));
     uint64_t first = queued(slot(1, 1, 1, WAIT));
     tested->sequence--;
     assert_ok(slot(1, 1, 1, WAIT));
@@ -512,8 +512,8 @@ TEST_F(a_wait_for_a_slot_can_be_repeated_and_cancelled)
 
 TEST_F(slots_are_released_with_their_session)
 {
-    assert_ok(slot(0, 1, 2, TRY));
-    assert_ok(slot(0, 2, 2, TRY));
+    assert_ok(slot(0, 1, 2, NO_WAIT));
+    assert_ok(slot(0, 2, 2, NO_WAIT));
     queued(slot(0, 3, 2, WAIT));
     uint64_t ticket = queued(slot(1, 1, 2, WAIT));
     assert_ok(close_session(sessions[0]));
