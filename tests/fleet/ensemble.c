@@ -213,11 +213,10 @@ Wire__Answer *ensemble_read(const struct link *link, const Wire__RolloutRead *re
     Wire__Answer *answer = NULL;
 
     CHECK(tree_rollout_read(ensemble.tree, read, &reader, &page) == ERR_OK);
-    CHECK(ctl_copy(WIRE(Answer, answer, .n_rollouts = page->rollout_count,
-                        .rollouts = page->rollouts, .n_reports = page->report_count,
-                        .reports = page->reports, .allowed_zxid = page->allowed_zxid,
-                        .fallback_zxid = page->fallback_zxid, .next_cookie = page->next_cookie),
-                   &answer) == ERR_OK);
+    answer = ctl_copy(WIRE(Answer, answer, .n_rollouts = page->rollout_count,
+                           .rollouts = page->rollouts, .n_reports = page->report_count,
+                           .reports = page->reports, .allowed_zxid = page->allowed_zxid,
+                           .fallback_zxid = page->fallback_zxid, .next_cookie = page->next_cookie));
     tree_rollout_page_free(page);
     return answer;
 }

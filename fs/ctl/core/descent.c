@@ -12,14 +12,10 @@
 /* If all pages are full, a round takes about 64 MiB. */
 #define ROUND_PAGES_MAX 256u
 
-static enum err add_page(struct descent *descent, struct descent_page page, const char *path)
+static void add_page(struct descent *descent, struct descent_page page, const char *path)
 {
-    page.path = strdup(path);
-    if (page.path == NULL || ARRAY_APPEND(&descent->waiting, page) != ERR_OK) {
-        free(page.path);
-        return ERR_MEMORY;
-    }
-    return ERR_OK;
+    page.path = xstrdup(path);
+    ARRAY_APPEND(&descent->waiting, page);
 }
 
 static enum err take_page(void *arg, size_t item, enum err err, const Wire__Answer *answer)
@@ -43,13 +39,13 @@ static enum err take_page(void *arg, size_t item, enum err err, const Wire__Answ
         return ERR_MALFORMED; /* Without progress the rounds would never end. */
     }
     if (!answer->end) {
-        err = add_page(descent,
-                       (struct descent_page){.tag = page->tag,
-                                             .bytes = page->bytes,
-                                             .cookie = list_next_cookie(answer)},
-                       page->path);
+        add_page(descent,
+                 (struct descent_page){
+                     .tag = page->tag, .bytes = page->bytes, .cookie = list_next_cookie(answer)},
+                 page->path);
     }
-    return err == ERR_OK ? ctl_copy(answer, &page->answer) : err;
+    page->answer = ctl_copy(answer);
+    return ERR_OK;
 }
 
 static void pages_done(struct descent_pages *pages)
@@ -61,10 +57,9 @@ static void pages_done(struct descent_pages *pages)
     ARRAY_DONE(pages);
 }
 
-enum err descent_add(struct descent *descent, const char *path, const Wire__Attr *attr, size_t tag)
+void descent_add(struct descent *descent, const char *path, const Wire__Attr *attr, size_t tag)
 {
-    return add_page(descent, (struct descent_page){.tag = tag, .bytes = list_page_bytes(attr)},
-                    path);
+    add_page(descent, (struct descent_page){.tag = tag, .bytes = list_page_bytes(attr)}, path);
 }
 
 enum err descent_next(struct descent *descent)
@@ -74,9 +69,7 @@ enum err descent_next(struct descent *descent)
 
     pages_done(&descent->round);
     for (; waiting->count != 0 && descent->round.count < ROUND_PAGES_MAX; waiting->count--) {
-        if (ARRAY_APPEND(&descent->round, waiting->items[waiting->count - 1]) != ERR_OK) {
-            return ERR_MEMORY;
-        }
+        ARRAY_APPEND(&descent->round, waiting->items[waiting->count - 1]);
     }
     for (size_t i = 0; i < descent->round.count; i++) {
         const struct descent_page *page = &descent->round.items[i];
@@ -88,11 +81,10 @@ enum err descent_next(struct descent *descent)
     return pipeline_wait(&pipeline);
 }
 
-enum err descent_path(const struct descent_page *page, const Wire__Entry *entry, struct buffer *out)
+char *descent_path(const struct descent_page *page, const Wire__Entry *entry)
 {
-    buffer_clear(out);
-    return buffer_printf(out, "%s/%.*s", strcmp(page->path, "/") == 0 ? "" : page->path,
-                         (int)entry->name.len, (const char *)entry->name.data);
+    return xprintf("%s/%.*s", strcmp(page->path, "/") == 0 ? "" : page->path, (int)entry->name.len,
+                   (const char *)entry->name.data);
 }
 
 void descent_done(struct descent *descent)

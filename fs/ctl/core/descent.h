@@ -34,15 +34,14 @@ struct descent {
     struct descent_pages round; /* in no particular order; valid until the next descent_next */
 };
 
-/* Queues the directory with this absolute path. Fails with ERR_MEMORY. */
-enum err descent_add(struct descent *descent, const char *path, const Wire__Attr *attr, size_t tag);
+/* Queues the directory with this absolute path. */
+void descent_add(struct descent *descent, const char *path, const Wire__Attr *attr, size_t tag);
 
 /* Reads the next round, which is empty at the end. A page carries the errors that concern only its directory: ERR_NO_NODE,
  * ERR_NOT_DIR, ERR_ACCESS and ERR_NAME_TOO_LONG. Any other error is returned. */
 enum err descent_next(struct descent *descent);
 
-/* Sets `out` to the absolute path of an entry, as a C string. Fails with ERR_MEMORY. */
-enum err descent_path(const struct descent_page *page, const Wire__Entry *entry,
-                      struct buffer *out);
+/* Returns the absolute path of an entry, which the caller frees. */
+char *descent_path(const struct descent_page *page, const Wire__Entry *entry);
 
 void descent_done(struct descent *descent);

@@ -42,7 +42,7 @@ static enum err keep_answer(void *arg, size_t item, enum err err, const Wire__An
     enum subtree_part part = (enum subtree_part)(item % SUBTREE_PARTS);
 
     if (err == ERR_OK && is_listed_version(node, part, answer)) {
-        return ctl_copy(answer, &node->ahead[part].answer);
+        node->ahead[part].answer = ctl_copy(answer);
     }
     return err == ERR_TIMEOUT || err == ERR_NO_LEADER || err == ERR_CANCELED ? err : ERR_OK;
 }
@@ -55,9 +55,10 @@ static uint64_t request_node(struct subtree *subtree, size_t index, struct pipel
     uint64_t bytes = 0;
 
     for (enum subtree_part part = 0; part < SUBTREE_PARTS; part++) {
-        if (!node->ahead[part].is_expected || subtree_source(subtree, node, path) != ERR_OK) {
+        if (!node->ahead[part].is_expected) {
             continue;
         }
+        subtree_source(subtree, node, path);
         Wire__Address *at = AT_PAST(path->data, path->len, subtree_source_zxid(subtree, node));
         node->ahead[part].is_expected = false;
         pipeline_add(pipeline,
@@ -96,16 +97,15 @@ static enum err read_around(struct subtree *subtree, size_t index)
 static enum err prepare(struct subtree *subtree, const struct subtree_node *node,
                         enum subtree_part part)
 {
-    enum err err = subtree_source(subtree, node, &subtree->path);
-
-    if (err != ERR_OK || !node->ahead[part].is_expected) {
-        return err;
+    subtree_source(subtree, node, &subtree->path);
+    if (!node->ahead[part].is_expected) {
+        return ERR_OK;
     }
     return read_around(subtree, (size_t)(node - subtree->nodes));
 }
 
-enum err subtree_source(const struct subtree *subtree, const struct subtree_node *node,
-                        struct buffer *out)
+const char *subtree_source(const struct subtree *subtree, const struct subtree_node *node,
+                           struct buffer *out)
 {
     if (node->source != NULL) {
         return subtree_join(node->source, "", out);
@@ -170,7 +170,8 @@ enum err subtree_xattrs(struct subtree *subtree, const struct subtree_node *node
         return err;
     }
     if (kept != NULL) {
-        return ctl_copy(kept, out);
+        *out = ctl_copy(kept);
+        return ERR_OK;
     }
     return ctl_ask(subtree->ctl, REQUEST_XATTRS(AT_SOURCE(subtree, node)), out);
 }

@@ -37,25 +37,23 @@ static bool has_listing(const Wire__Attr *attr)
     return attr->children != 0 || attr->kind == WIRE__KIND__KIND_DIR;
 }
 
-static enum err add_usage(struct walk *walk, const char *path, const Wire__Attr *attr,
-                          size_t parent, uint64_t depth)
+static void add_usage(struct walk *walk, const char *path, const Wire__Attr *attr, size_t parent,
+                      uint64_t depth)
 {
-    const struct usage usage = {.path = strdup(path),
+    const struct usage usage = {.path = xstrdup(path),
                                 .parent = parent,
                                 .depth = depth,
                                 .is_dir = attr->kind == WIRE__KIND__KIND_DIR,
                                 .bytes = attr->data_bytes};
 
-    if (usage.path == NULL || ARRAY_APPEND(&walk->usages, usage) != ERR_OK) {
-        free(usage.path);
-        return ERR_MEMORY;
+    ARRAY_APPEND(&walk->usages, usage);
+    if (has_listing(attr)) {
+        descent_add(&walk->descent, path, attr, walk->usages.count - 1);
     }
-    return has_listing(attr) ? descent_add(&walk->descent, path, attr, walk->usages.count - 1)
-                             : ERR_OK;
 }
 
-static enum err count_entry(struct walk *walk, const struct descent_page *page,
-                            const Wire__Entry *entry, struct buffer *path)
+static void count_entry(struct walk *walk, const struct descent_page *page,
+                        const Wire__Entry *entry)
 {
     struct usage *usage = &walk->usages.items[page->tag];
 
@@ -63,53 +61,50 @@ static enum err count_entry(struct walk *walk, const struct descent_page *page,
     usage->nodes++;
     if (!has_listing(entry->attr)) {
         usage->bytes += entry->attr->data_bytes;
-        return ERR_OK;
+        return;
     }
-    enum err err = descent_path(page, entry, path);
-    if (err != ERR_OK) {
-        return err;
-    }
+    AUTO_FREE char *path = descent_path(page, entry);
     if (usage->depth < walk->depth_shown) {
-        return add_usage(walk, (const char *)path->data, entry->attr, page->tag, usage->depth + 1);
+        add_usage(walk, path, entry->attr, page->tag, usage->depth + 1);
+        return;
     }
     usage->bytes += entry->attr->data_bytes;
-    return descent_add(&walk->descent, (const char *)path->data, entry->attr, page->tag);
+    descent_add(&walk->descent, path, entry->attr, page->tag);
 }
 
 /* A directory that is gone counts as empty. The descent ends where a path is too long to be listed. */
-static enum err count_page(struct walk *walk, const struct descent_page *page)
+static void count_page(struct walk *walk, const struct descent_page *page)
 {
-    struct buffer path = {0};
-    enum err err = ERR_OK;
-
     if (page->err == ERR_ACCESS || page->err == ERR_NAME_TOO_LONG) {
         message_print(LOG_LEVEL_WARN, page->path, "not counted: %s (%s)", err_text(page->err),
                       err_name(page->err));
         walk->is_incomplete = true;
     }
-    for (size_t i = 0; err == ERR_OK && page->answer != NULL && i < page->answer->n_entries; i++) {
-        err = count_entry(walk, page, page->answer->entries[i], &path);
+    for (size_t i = 0; page->answer != NULL && i < page->answer->n_entries; i++) {
+        count_entry(walk, page, page->answer->entries[i]);
     }
-    buffer_done(&path);
-    return err;
 }
 
 static enum err count(struct walk *walk)
 {
+    struct ctl *ctl = walk->descent.ctl;
     const struct descent_pages *round = &walk->descent.round;
-    enum err err = ERR_OK;
+    Wire__Attr attr;
 
-    while (err == ERR_OK && (err = descent_next(&walk->descent)) == ERR_OK && round->count != 0) {
-        for (size_t i = 0; err == ERR_OK && i < round->count; i++) {
-            err = count_page(walk, &round->items[i]);
+    TRY(node_stat(ctl, AT_PAST(ctl->path.data, ctl->path.len, walk->descent.zxid), &attr));
+    add_usage(walk, ctl_target(ctl), &attr, /* parent */ 0, /* depth */ 0);
+    do {
+        TRY(descent_next(&walk->descent));
+        for (size_t i = 0; i < round->count; i++) {
+            count_page(walk, &round->items[i]);
         }
-    }
+    } while (round->count != 0);
     for (size_t i = walk->usages.count - 1; i > 0; i--) {
         const struct usage *usage = &walk->usages.items[i];
         walk->usages.items[usage->parent].nodes += usage->nodes;
         walk->usages.items[usage->parent].bytes += usage->bytes;
     }
-    return err;
+    return ERR_OK;
 }
 
 /* By name, with each directory after its content, as du(1) prints them. */
@@ -173,8 +168,7 @@ static void walk_done(struct walk *walk)
 static enum ctl_exit run(struct ctl *ctl)
 {
     const char *argument = ctl->argc > 0 ? ctl->argv[0] : "/";
-    struct walk walk = {.descent.ctl = ctl, .depth_shown = 1};
-    Wire__Attr attr;
+    AUTO(walk_done) struct walk walk = {.descent.ctl = ctl, .depth_shown = 1};
 
     if (!ctl_number(ctl, 'd', 0, UINT64_MAX, &walk.depth_shown, "a number of levels")) {
         return CTL_USAGE;
@@ -183,19 +177,12 @@ static enum ctl_exit run(struct ctl *ctl)
     if (code != CTL_OK) {
         return code;
     }
-    const uint64_t zxid = walk.descent.zxid;
-    enum err err = node_stat(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &attr);
-    if (err == ERR_OK) {
-        err = add_usage(&walk, (const char *)ctl->path.data, &attr, /* parent */ 0, /* depth */ 0);
+    enum err err = count(&walk);
+    if (err != ERR_OK) {
+        return moment_end(ctl, argument, walk.descent.zxid, err);
     }
-    if (err == ERR_OK) {
-        err = count(&walk);
-    }
-    if (err == ERR_OK) {
-        print_usages(&walk);
-    }
-    walk_done(&walk);
-    return err == ERR_OK && walk.is_incomplete ? CTL_FAILED : moment_end(ctl, argument, zxid, err);
+    print_usages(&walk);
+    return walk.is_incomplete ? CTL_FAILED : CTL_OK;
 }
 
 const struct command command_du = {

@@ -151,10 +151,8 @@ static enum err write_fetched(struct job *job)
                 break;
             }
             job->has_data = false;
-            err = subtree_join(job->top, node->path, &local);
-            if (err == ERR_OK) {
-                err = write_node(node, &job->data, &local, job->checkout);
-            }
+            subtree_join(job->top, node->path, &local);
+            err = write_node(node, &job->data, &local, job->checkout);
         }
     }
     buffer_done(&local);
@@ -188,8 +186,8 @@ static enum err write_metadata(struct job *job)
 
     for (size_t i = subtree->count; err == ERR_OK && i-- > 0;) {
         const struct subtree_node *node = &subtree->nodes[i];
-        err = subtree_join(job->top, node->path, &local);
-        if (err == ERR_OK && is_copied(checkout, node) &&
+        subtree_join(job->top, node->path, &local);
+        if (is_copied(checkout, node) &&
             !set_metadata((const char *)local.data, node, /* is_data */ false, checkout)) {
             err = local_error(&local, checkout);
         }
@@ -350,7 +348,9 @@ static enum err find_path(struct gap *gap, const char *name)
                             (const char *)answer->name.data);
     }
     ctl_free(answer);
-    return err == ERR_OK ? subtree_join((const char *)gap->dir_path.data, name, &gap->path) : err;
+    TRY(err);
+    subtree_join((const char *)gap->dir_path.data, name, &gap->path);
+    return ERR_OK;
 }
 
 static enum err check_own_setting(const struct gap *gap, uint64_t ino, bool *out)
@@ -415,7 +415,7 @@ static enum err complete_child(struct gap *gap, const Wire__Entry *entry, struct
         err = check_own_setting(gap, attr->ino, &is_left_out);
     }
     if (err == ERR_OK) {
-        err = subtree_join(gap->local_top, below, &gap->local);
+        subtree_join(gap->local_top, below, &gap->local);
     }
     return err == ERR_OK && is_left_out ? copy_left_out(gap, attr, checkout) : err;
 }

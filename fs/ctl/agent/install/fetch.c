@@ -137,16 +137,13 @@ static bool flush(struct download *download)
 static enum err ask_for_chunk(struct download *download, struct chunk chunk)
 {
     struct subtree *subtree = download->subtree;
-    enum err err = subtree_join(subtree->top, chunk.node->path, &subtree->path);
 
-    if (err == ERR_OK) {
-        Wire__Address *at = AT_PAST(subtree->path.data, subtree->path.len, subtree->zxid);
-        pipeline_add(&download->pipeline,
-                     REQUEST_DATA(at, .offset = chunk.index * DATA_CHUNK_BYTES,
-                                  .bytes_max = DATA_CHUNK_BYTES),
-                     chunk.index, chunk_bytes(&chunk.node->attr, chunk.index));
-    }
-    return err;
+    subtree_join(subtree->top, chunk.node->path, &subtree->path);
+    pipeline_add(&download->pipeline,
+                 REQUEST_DATA(AT_JOINED(subtree), .offset = chunk.index * DATA_CHUNK_BYTES,
+                              .bytes_max = DATA_CHUNK_BYTES),
+                 chunk.index, chunk_bytes(&chunk.node->attr, chunk.index));
+    return ERR_OK;
 }
 
 enum err fetch_missing(struct fetch *fetch, struct subtree *subtree)

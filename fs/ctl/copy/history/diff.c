@@ -173,11 +173,7 @@ static enum err compare_path(struct comparison *comparison)
     const struct subtree_node *either = old != NULL ? old : new;
 
     CHECK(either != NULL);
-    enum err err = subtree_join(comparison->sides[1].subtree.top, either->path, &comparison->path);
-
-    if (err != ERR_OK) {
-        return err;
-    }
+    subtree_join(comparison->sides[1].subtree.top, either->path, &comparison->path);
     if (old == NULL || new == NULL) {
         report(comparison, old == NULL ? "created" : "removed", "(%s)", kind_of(either));
         return is_brief(comparison) ? ERR_OK : compare_data(comparison);
@@ -186,7 +182,7 @@ static enum err compare_path(struct comparison *comparison)
         return ERR_OK;
     }
     compare_attrs(comparison, old, new);
-    err = compare_xattrs(comparison);
+    enum err err = compare_xattrs(comparison);
     return err != ERR_OK || subtree_is_same_version(old, new) ? err : compare_data(comparison);
 }
 
@@ -235,9 +231,8 @@ static enum ctl_exit read_and_compare(struct comparison *comparison, const char 
     struct side *sides = comparison->sides;
 
     for (size_t i = 0; i < 2; i++) {
-        if (ctl_end(ctl, argument, subtree_join((const char *)ctl->path.data, "", &sides[i].top)) !=
-                CTL_OK ||
-            !moment_find(ctl, &sides[i].top, argument, &sides[i].moment)) {
+        subtree_join(ctl_target(ctl), "", &sides[i].top);
+        if (!moment_find(ctl, &sides[i].top, argument, &sides[i].moment)) {
             return EXIT_TROUBLE;
         }
         sides[i].subtree = (struct subtree){

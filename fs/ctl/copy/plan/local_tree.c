@@ -88,7 +88,7 @@ static enum err add_entry(struct local_tree *local, FTSENT *entry)
         attr.data_bytes = (uint64_t)status->st_size;
     }
     if (is_top) {
-        path = strdup("");
+        path = xstrdup("");
     } else if (asprintf(&path, "%s/%s", subtree->nodes[dir].path, entry->fts_name) < 0) {
         return ERR_MEMORY;
     }
@@ -193,7 +193,7 @@ static enum err add_extra(struct local_tree *local)
         return ERR_OK;
     }
     const Wire__Attr *top = &subtree->nodes[0].attr;
-    return subtree_add(subtree, strdup(local->extra.path),
+    return subtree_add(subtree, xstrdup(local->extra.path),
                        WIRE(Attr, attr, .ino = FIRST_INO + subtree->count,
                             .kind = WIRE__KIND__KIND_FILE, .mode = S_IRUSR | S_IWUSR,
                             .uid = top->uid, .gid = top->gid,
@@ -208,9 +208,7 @@ static enum err take_entry(struct local_tree *local, FTS *walk, FTSENT *entry)
         (void)fts_set(walk, entry, FTS_SKIP);
         return ERR_OK;
     }
-    if (subtree_join(subtree->top, path_below(local, entry), &subtree->path) != ERR_OK) {
-        return ERR_MEMORY;
-    }
+    subtree_join(subtree->top, path_below(local, entry), &subtree->path);
     if (is_key_in_use(local, entry)) {
         message_warn("%s is not copied, because it is the key in use", ESCAPED(subtree->path));
         return ERR_OK;
@@ -242,8 +240,9 @@ static enum err locate(struct local_tree *local, const struct subtree_node *node
 {
     const char *name = of_data && subtree_is_dir(node) ? "/" SUBTREE_DATA_NAME : "";
     struct buffer *shown = &local->subtree.path;
-    enum err err = subtree_join(local->subtree.top, node->path, shown);
+    enum err err = ERR_OK;
 
+    subtree_join(local->subtree.top, node->path, shown);
     if (err == ERR_OK) {
         err = buffer_printf(shown, "%s", name);
     }
@@ -276,8 +275,9 @@ static enum err examine_again(struct local_tree *local)
 enum err local_tree_read(struct local_tree *local)
 {
     struct subtree *subtree = &local->subtree;
-    enum err err = subtree_join(subtree->top, "", &subtree->path);
+    enum err err = ERR_OK;
 
+    subtree_join(subtree->top, "", &subtree->path);
     if (err != ERR_OK) {
         return err;
     }

@@ -123,14 +123,13 @@ bool plan_is_overruled(enum err err);
 
 /* ---- plan_print.c ---- */
 
-/* Prints a line for each name that the plan changes or cannot change. Sets *out_count to their number. Fails with
- * ERR_MEMORY. */
-enum err plan_print(const struct plan *plan, size_t *out_count);
+/* Prints a line for each name that the plan changes or cannot change. Returns their number. */
+size_t plan_print(const struct plan *plan);
 
 /* Prints these lines, and one that says what was done. `zxid` is the transaction, or 0 if there is none. */
-enum err plan_print_result(const struct plan *plan, uint64_t zxid);
+void plan_print_result(const struct plan *plan, uint64_t zxid);
 
-/* Returns the same lines as a JSON array, or NULL if memory runs out. */
+/* Returns the same lines as a JSON array. */
 json_t *plan_json(const struct plan *plan);
 
 /* Reports an error of plan_make or plan_send. `argument` is the target as the user gave it. Returns the exit code.

@@ -77,7 +77,7 @@ static Wire__Address past_address(struct plan *plan, size_t index, struct buffer
 {
     const struct subtree_node *wanted = &plan->wanted->nodes[plan->nodes[index].wanted];
 
-    (void)plan_check(plan, index, subtree_source(plan->wanted, wanted, path));
+    subtree_source(plan->wanted, wanted, path);
     return *AT_PAST(path->data, path->len, subtree_source_zxid(plan->wanted, wanted));
 }
 

@@ -24,15 +24,12 @@ static int compare_rows(const void *a, const void *b)
     return order != 0 ? order : left->is_wanted - right->is_wanted;
 }
 
-/* Returns the sorted rows, which the caller frees, or NULL if memory runs out. */
+/* Returns the sorted rows, which the caller frees. */
 static struct row *make_rows(const struct plan *plan, size_t *out_count)
 {
-    struct row *rows = calloc(plan->count + 1, sizeof *rows);
+    struct row *rows = xcalloc(plan->count + 1, sizeof *rows);
     size_t count = 0;
 
-    if (rows == NULL) {
-        return NULL;
-    }
     for (size_t i = 0; i < plan->count; i++) {
         const struct plan_node *node = &plan->nodes[i];
         bool is_wanted = node->wanted != SUBTREE_NONE;
@@ -58,35 +55,30 @@ static void name_row(const struct plan *plan, const struct row *row, struct buff
 
     name = row->path[0] == '\0' && row->is_dir ? "." : name;
     buffer_clear(out);
-    (void)buffer_printf(out, "%s%s", ctl_quote(name), row->is_dir ? "/" : "");
+    buffer_printf(out, "%s%s", ctl_quote(name), row->is_dir ? "/" : "");
 }
 
-enum err plan_print(const struct plan *plan, size_t *out_count)
+size_t plan_print(const struct plan *plan)
 {
-    struct row *rows = make_rows(plan, out_count);
-    struct buffer name = {0};
+    size_t count = 0;
+    AUTO_FREE struct row *rows = make_rows(plan, &count);
+    AUTO(buffer_done) struct buffer name = {0};
     int width = 0;
 
-    if (rows == NULL) {
-        return ERR_MEMORY;
-    }
-    for (size_t i = 0; i < *out_count; i++) {
+    for (size_t i = 0; i < count; i++) {
         name_row(plan, &rows[i], &name);
         width = ctl_widen(width, name.len);
     }
-    for (size_t i = 0; i < *out_count; i++) {
+    for (size_t i = 0; i < count; i++) {
         name_row(plan, &rows[i], &name);
         (void)printf("%-*.*s  %s\n", width, (int)name.len, (const char *)name.data, rows[i].why);
     }
-    buffer_done(&name);
-    free(rows);
-    return ERR_OK;
+    return count;
 }
 
-enum err plan_print_result(const struct plan *plan, uint64_t zxid)
+void plan_print_result(const struct plan *plan, uint64_t zxid)
 {
-    size_t count = 0;
-    enum err err = plan_print(plan, &count);
+    size_t count = plan_print(plan);
 
     if (plan->packed.len == 0) {
         (void)printf("Nothing %sdiffers.\n", count != 0 ? "else " : "");
@@ -95,25 +87,20 @@ enum err plan_print_result(const struct plan *plan, uint64_t zxid)
     } else {
         (void)printf("Changed %s as zxid %" PRIu64 ".\n", ctl_quote(plan->current->top), zxid);
     }
-    return err;
 }
 
 json_t *plan_json(const struct plan *plan)
 {
     size_t count = 0;
-    struct row *rows = make_rows(plan, &count);
-    json_t *changes = rows != NULL ? json_array() : NULL;
-    struct buffer path = {0};
+    AUTO_FREE struct row *rows = make_rows(plan, &count);
+    AUTO(buffer_done) struct buffer path = {0};
+    json_t *changes = json_array();
 
-    for (size_t i = 0; rows != NULL && i < count &&
-                       subtree_join(plan->current->top, rows[i].path, &path) == ERR_OK;
-         i++) {
+    for (size_t i = 0; i < count; i++) {
+        subtree_join(plan->current->top, rows[i].path, &path);
         (void)json_array_append_new(
-            changes, OBJECT(FIELD("path", path),
-                            FIELD("what", wire_bytes(rows[i].why, strlen(rows[i].why)))));
+            changes, OBJECT(FIELD("path", path), FIELD("what", wire_text(rows[i].why))));
     }
-    buffer_done(&path);
-    free(rows);
     return changes;
 }
 
@@ -156,7 +143,7 @@ enum ctl_exit plan_fail(const struct plan *plan, const char *argument, enum err 
     const struct local_tree *local = plan->local;
     const struct ctl *ctl = plan->current->ctl;
     const char *why = cause_of(plan, err);
-    struct buffer path = {0};
+    AUTO(buffer_done) struct buffer path = {0};
 
     if (plan_is_overruled(err)) {
         return CTL_FAILED;
@@ -164,14 +151,11 @@ enum ctl_exit plan_fail(const struct plan *plan, const char *argument, enum err 
     if (err == ERR_IO && local != NULL && local->why != NULL) {
         argument = (const char *)local->subtree.path.data;
         why = local->why;
-    } else if (plan->failed != SUBTREE_NONE &&
-               subtree_join(plan->current->top, plan_path(plan, plan->failed), &path) == ERR_OK) {
-        argument = (const char *)path.data;
+    } else if (plan->failed != SUBTREE_NONE) {
+        argument = subtree_join(plan->current->top, plan_path(plan, plan->failed), &path);
     } else if (why == err_text(err)) {
         return ctl_fail(ctl, argument, err); /* The outcome might be unknown. */
     }
-    enum ctl_exit code = ctl_fail_because(ctl, argument, err, "%s; nothing was %s", why,
-                                          local != NULL ? "changed" : "restored");
-    buffer_done(&path);
-    return code;
+    return ctl_fail_because(ctl, argument, err, "%s; nothing was %s", why,
+                            local != NULL ? "changed" : "restored");
 }

@@ -49,10 +49,10 @@ void plan_secrets_warn(const struct plan *plan)
     for (size_t i = 0; i < plan->count; i++) {
         const struct subtree_node *current =
             i < plan->current->count ? &plan->current->nodes[i] : NULL;
-        if (!secrets_is_path(plan_path(plan, i)) ||
-            subtree_join(plan->current->top, plan_path(plan, i), &path) != ERR_OK) {
+        if (!secrets_is_path(plan_path(plan, i))) {
             continue;
         }
+        subtree_join(plan->current->top, plan_path(plan, i), &path);
         if (current != NULL && current->is_kept_secrets && !is_as_wanted(plan, current)) {
             message_warn(PLAN_SECRETS_STAY, ESCAPED(path));
         } else if (plan->local == NULL && plan->nodes[i].why.len != 0) {

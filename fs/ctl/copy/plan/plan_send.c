@@ -143,20 +143,20 @@ static enum err add_chunk(struct upload *upload, size_t index, uint32_t number)
     size_t bytes =
         MIN(wanted->attr.data_bytes - (uint64_t)number * DATA_CHUNK_BYTES, DATA_CHUNK_BYTES);
     Wire__Part *part = PART(CHUNK, Chunk, chunk, .upload = wanted->upload, .number = number);
-    enum err err = plan->local != NULL ? local_tree_chunk(plan->local, wanted, number, scratch)
-                                       : subtree_source(plan->wanted, wanted, scratch);
 
-    if (err == ERR_OK && plan->local == NULL) {
+    if (plan->local == NULL) {
+        subtree_source(plan->wanted, wanted, scratch);
         part->chunk->from =
             AT_PAST(scratch->data, scratch->len, subtree_source_zxid(plan->wanted, wanted));
         return add_part(upload, index, part, bytes);
     }
-    for (size_t at = 0; err == ERR_OK && at < bytes; at += part->chunk->data.len) {
+    TRY(local_tree_chunk(plan->local, wanted, number, scratch));
+    for (size_t at = 0; at < bytes; at += part->chunk->data.len) {
         size_t len = upload_window_part_bytes(&ctl->window);
         part->chunk->data = wire_bytes(scratch->data + at, MIN(bytes - at, len));
-        err = add_part(upload, index, part, part->chunk->data.len);
+        TRY(add_part(upload, index, part, part->chunk->data.len));
     }
-    return err;
+    return ERR_OK;
 }
 
 static enum err upload_data(struct plan *plan)

@@ -115,10 +115,7 @@ static void compare(struct put *put, struct pipeline *pipeline, size_t index)
     Wire__Address address = *AT_INO(today->attr.ino);
     if (put->today.zxid != 0) {
         struct buffer *path = &put->today.path;
-        if (subtree_join(put->today.top, today->path, path) != ERR_OK) {
-            pipeline->err = ERR_MEMORY;
-            return;
-        }
+        subtree_join(put->today.top, today->path, path);
         address = *AT_PAST(path->data, path->len, put->today.zxid);
     }
     for (uint64_t at = 0; node->target == NULL && pair->has_same_data && at < bytes;
@@ -299,8 +296,7 @@ static enum ctl_exit check_sizes(struct put *put)
     client_status(put->ctl->client, &status);
     for (size_t i = 0; i < local->count; i++) {
         if (put->pairs[i].local.attr.data_bytes > MIN(status.file_bytes_max, FILE_BYTES_LIMIT)) {
-            bool has_path = subtree_join(local->top, local->nodes[i].path, &local->path) == ERR_OK;
-            return ctl_fail(put->ctl, has_path ? (const char *)local->path.data : NULL,
+            return ctl_fail(put->ctl, subtree_join(local->top, local->nodes[i].path, &local->path),
                             ERR_FILE_TOO_BIG);
         }
     }

@@ -38,7 +38,8 @@ static enum ctl_exit connect_and_put(struct ctl *ctl, struct put *put)
     put_warn(put);
     plan_secrets_warn(put_plan(put));
     if (!ctl->json) {
-        return ctl_end(ctl, to, plan_print_result(put_plan(put), zxid));
+        plan_print_result(put_plan(put), zxid);
+        return CTL_OK;
     }
     ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("zxid", zxid),
                           FIELD("changes", plan_json(put_plan(put)))));

@@ -136,49 +136,44 @@ static enum err read_target(struct subtree *today)
 static enum err continue_counters(const struct subtree *today, const char *copy)
 {
     struct pipeline pipeline = {.ctl = today->ctl, .take = take_counted};
-    struct buffer path = {0};
-    enum err err = ERR_OK;
+    AUTO(buffer_done) struct buffer path = {0};
 
-    for (size_t i = 0; err == ERR_OK && i < today->count; i++) {
-        uint32_t creates = node_creates(&today->nodes[i].attr);
-        err = subtree_join(copy, today->nodes[i].path, &path);
-        if (err == ERR_OK && creates != 0 && path.len <= PATH_BYTES_MAX) {
-            pipeline_add(&pipeline,
-                         REQUEST_SETATTR(AT_PATH(path.data, path.len), .creates_min = creates), i,
+    for (size_t i = 0; i < today->count; i++) {
+        const struct subtree_node *node = &today->nodes[i];
+        subtree_join(copy, node->path, &path);
+        if (path.len > PATH_BYTES_MAX) {
+            continue;
+        }
+        Wire__Address *at = AT_PATH(path.data, path.len);
+        uint32_t creates = node_creates(&node->attr);
+        if (creates != 0) {
+            pipeline_add(&pipeline, REQUEST_SETATTR(at, .creates_min = creates), i, 0);
+        }
+        if (i != 0 && !subtree_is_dir(node)) {
+            pipeline_add(&pipeline, REQUEST_SETATTR(at, .version_min = node->attr.version + 1), i,
                          0);
         }
-        if (err == ERR_OK && i != 0 && !subtree_is_dir(&today->nodes[i]) &&
-            path.len <= PATH_BYTES_MAX) {
-            pipeline_add(&pipeline,
-                         REQUEST_SETATTR(AT_PATH(path.data, path.len),
-                                         .version_min = today->nodes[i].attr.version + 1),
-                         i, 0);
-        }
     }
-    enum err failed = pipeline_wait(&pipeline);
-    buffer_done(&path);
-    return err != ERR_OK ? err : failed;
+    return pipeline_wait(&pipeline);
 }
 
 /* Puts a link to a present file of secrets at its place in the copy. Does nothing if the copy lacks its directory. */
 static enum err keep_secrets(const struct subtree *today, const struct subtree_node *node,
                              const char *copy)
 {
-    struct buffer path = {0};
-    enum err err = subtree_join(copy, node->path, &path);
-    Wire__Address *place = AT_PATH(path.data, path.len);
+    AUTO(buffer_done) struct buffer path = {0};
 
-    if (err == ERR_OK) {
-        err = ctl_ask(today->ctl, REQUEST_REMOVE(place), NULL);
-    }
+    subtree_join(copy, node->path, &path);
+    Wire__Address *place = AT_PATH(path.data, path.len);
+    enum err err = ctl_ask(today->ctl, REQUEST_REMOVE(place), NULL);
     if (err == ERR_OK || err == ERR_NO_NODE) {
         err = ctl_ask(today->ctl, REQUEST_LINK(AT_INO(node->attr.ino), .to = place), NULL);
     }
-    if (err == ERR_OK && subtree_join(today->top, node->path, &path) == ERR_OK) {
-        message_warn(PLAN_SECRETS_STAY, ESCAPED(path));
+    if (err != ERR_OK) {
+        return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
     }
-    buffer_done(&path);
-    return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
+    message_warn(PLAN_SECRETS_STAY, ctl_quote(subtree_join(today->top, node->path, &path)));
+    return ERR_OK;
 }
 
 static enum err carry_nodes_over(const struct subtree *today, ProtobufCBinaryData staging)

@@ -191,7 +191,7 @@ static void take_attr(struct subtree_node *node, const Wire__Attr *attr)
 static enum err blame(struct search *search, size_t index, enum err err)
 {
     if (err != ERR_OK) {
-        (void)subtree_source(search->past, &search->past->nodes[index], &search->past->path);
+        subtree_source(search->past, &search->past->nodes[index], &search->past->path);
     }
     return err;
 }
@@ -219,16 +219,12 @@ static enum err take_state(void *arg, size_t index, enum err err, const Wire__An
     take_attr(node, answer->attr);
     free(node->source);
     node->source = NULL;
-    if (subtree_source(search->past, node, &search->past->path) == ERR_OK) {
-        node->source = strdup((const char *)search->past->path.data);
-    }
+    node->source = xstrdup(subtree_source(search->past, node, &search->past->path));
     node->source_zxid = search->names[index].end.state_zxid;
-    if (node->source == NULL || node->attr.kind != WIRE__KIND__KIND_SYMLINK) {
-        return node->source != NULL ? ERR_OK : ERR_MEMORY;
+    if (node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+        node->target = xmemdup(answer->data.data, answer->data.len);
     }
-    node->target =
-        strndup(answer->data.len != 0 ? (const char *)answer->data.data : "", answer->data.len);
-    return node->target != NULL ? ERR_OK : ERR_MEMORY;
+    return ERR_OK;
 }
 
 /* Looks each sought name up just before its next older end. */
@@ -243,8 +239,8 @@ static enum err try_older_ends(struct search *search, bool *out_is_any)
         if (!name->is_sought) {
             continue;
         }
-        if (subtree_join(past->top, past->nodes[i].path, &search->path) != ERR_OK ||
-            find_older_end(search, &name->end) != ERR_OK) {
+        subtree_join(past->top, past->nodes[i].path, &search->path);
+        if (find_older_end(search, &name->end) != ERR_OK) {
             pipeline.err = ERR_MEMORY;
         } else if (name->end.zxid == 0) {
             name->is_sought = false;
@@ -417,11 +413,9 @@ static enum err find_links(struct search *search)
         if (newest == i || past->nodes[i].attr.links <= 1) {
             continue;
         }
-        pipeline.err = subtree_source(past, &past->nodes[newest], path);
-        if (pipeline.err == ERR_OK) {
-            uint64_t zxid = subtree_source_zxid(past, &past->nodes[i]);
-            pipeline_add(&pipeline, REQUEST_LOOKUP(AT_PAST(path->data, path->len, zxid)), i, 0);
-        }
+        subtree_source(past, &past->nodes[newest], path);
+        uint64_t zxid = subtree_source_zxid(past, &past->nodes[i]);
+        pipeline_add(&pipeline, REQUEST_LOOKUP(AT_PAST(path->data, path->len, zxid)), i, 0);
     }
     return pipeline_wait(&pipeline);
 }
@@ -461,8 +455,9 @@ enum err restore_last_states(struct subtree *past, const struct subtree *today)
                             .ends = omap_new(),
                             .removals = omap_new(),
                             .names = calloc(past->count + 1, sizeof(struct name))};
-    enum err err = subtree_join(past->top, "", &past->path);
+    enum err err = ERR_OK;
 
+    subtree_join(past->top, "", &past->path);
     subtree_drop_answers(past);
     if (search.ends == NULL || search.removals == NULL || search.names == NULL) {
         err = ERR_MEMORY;

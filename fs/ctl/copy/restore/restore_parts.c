@@ -57,19 +57,18 @@ static bool may_replace(const struct subtree_node *part, const struct subtree_no
 }
 
 /* The node keeps its identity, because the earlier file may have got another name in the subtree. */
-static enum err take_whole(struct subtree_node *part, struct subtree *whole)
+static void take_whole(struct subtree_node *part, struct subtree *whole)
 {
     struct subtree_node *found = &whole->nodes[0];
     const struct subtree_node old = *part;
 
-    part->source = strdup(whole->top);
+    part->source = xstrdup(whole->top);
     part->source_zxid = whole->zxid;
     part->attr = found->attr;
     part->attr.ino = old.attr.ino;
     part->attr.links = old.attr.links;
     part->acl = found->acl;
     found->acl = old.acl;
-    return part->source != NULL ? ERR_OK : ERR_MEMORY;
 }
 
 static void remove_file(struct subtree *past, size_t index)
@@ -89,28 +88,26 @@ static void remove_file(struct subtree *past, size_t index)
 static enum err replace_part(struct subtree *past, size_t index)
 {
     struct subtree_node *part = &past->nodes[index];
-    struct buffer path = {0};
+    AUTO(buffer_done) struct buffer path = {0};
+    AUTO(subtree_done)
+    struct subtree whole = {.ctl = past->ctl,
+                            .top = subtree_join(past->top, part->path, &path),
+                            .reads_acls = true,
+                            .nodes_max = 1};
     enum earlier earlier = EARLIER_UNKNOWN;
-    enum err err = subtree_join(past->top, part->path, &path);
-    struct subtree whole = {
-        .ctl = past->ctl, .top = (const char *)path.data, .reads_acls = true, .nodes_max = 1};
 
     subtree_drop_answers(past);
-    if (err == ERR_OK) {
-        err = find_earlier(part->attr, &whole, &earlier);
-    }
+    TRY(find_earlier(part->attr, &whole, &earlier));
     if (earlier == EARLIER_WHOLE && may_replace(part, &whole.nodes[0])) {
         message_warn(WAS_A_PART ", so this takes its last whole version, of zxid %" PRIu64,
                      ESCAPED(path), past->zxid, whole.nodes[0].attr.mzxid);
-        err = take_whole(part, &whole);
+        take_whole(part, &whole);
     } else if (earlier == EARLIER_NO_FILE && index != 0) {
         message_warn(WAS_A_PART ", and did not exist before, so this leaves it out", ESCAPED(path),
                      past->zxid);
         remove_file(past, index);
     }
-    subtree_done(&whole);
-    buffer_done(&path);
-    return err;
+    return ERR_OK;
 }
 
 enum err restore_parts_replace(struct subtree *past, const struct subtree *today)
@@ -135,8 +132,8 @@ void restore_parts_warn(const struct plan *plan)
     struct buffer path = {0};
 
     for (size_t i = 0; i < plan->count; i++) {
-        if (plan->nodes[i].is_part &&
-            subtree_join(plan->current->top, plan_path(plan, i), &path) == ERR_OK) {
+        if (plan->nodes[i].is_part) {
+            subtree_join(plan->current->top, plan_path(plan, i), &path);
             const struct subtree_node *part = &plan->wanted->nodes[plan->nodes[i].wanted];
             message_warn(WAS_A_PART ", and returns as a part; each host that needs it keeps the "
                                     "version that it runs now, until you deploy or write the file "

@@ -77,11 +77,8 @@ static enum err mark_unseen(const struct subtree *past, struct subtree *today)
             omap_get(seen, &node->attr.ino, sizeof node->attr.ino) != NULL) {
             continue;
         }
-        err = subtree_join(today->top, node->path, &today->path);
-        if (err == ERR_OK) {
-            err = is_unseen(today->ctl, (const char *)today->path.data, past->zxid,
-                            &node->is_unrecorded);
-        }
+        err = is_unseen(today->ctl, subtree_join(today->top, node->path, &today->path), past->zxid,
+                        &node->is_unrecorded);
     }
     omap_free(seen);
     return err;
@@ -93,7 +90,6 @@ static enum ctl_exit report(const struct restore *restore)
 {
     const struct moment *moment = &restore->moment;
     const struct when_text time = when_format(moment->time_ns);
-    size_t count = 0;
 
     plan_secrets_warn(&restore->plan);
     if (restore->ctl->json) {
@@ -102,9 +98,7 @@ static enum ctl_exit report(const struct restore *restore)
                               FIELD("changes", plan_json(&restore->plan))));
         return CTL_OK;
     }
-    if (plan_print(&restore->plan, &count) != ERR_OK) {
-        return ctl_fail(restore->ctl, restore->to, ERR_MEMORY);
-    }
+    size_t count = plan_print(&restore->plan);
     const char *what = restore->only_missing ? "what was missing from" : "the state of";
     if (restore->plan.packed.len == 0) {
         (void)printf("Nothing %s%s from zxid %" PRIu64 " (%s).\n", count != 0 ? "else " : "",

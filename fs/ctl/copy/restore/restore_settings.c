@@ -109,18 +109,11 @@ static enum err visit(struct search *search, struct dir dir)
     struct tree *tree = search->copy->tree;
     struct tree_history saved = {.ino = UINT64_MAX};
     size_t dir_len = 0;
-    enum err err = subtree_join(search->from, dir.path, &search->path);
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    subtree_join(search->from, dir.path, &search->path);
     const struct node_name name = {.bytes = search->path.data, .len = search->path.len};
     saved.is_on = tree_history_find(tree, name, &everything, &saved, &dir_len) == ERR_OK;
-    err = subtree_join(ctl_target(ctl), dir.path, &search->path);
-    if (err != ERR_OK) {
-        return err;
-    }
-    const char *path = (const char *)search->path.data;
+    const char *path = subtree_join(ctl_target(ctl), dir.path, &search->path);
     if (saved.ino == dir.ino && was_made(search, path)) {
         set(search, path, &saved);
     } else if (saved.ino == dir.ino && saved.is_on) {
