@@ -155,14 +155,14 @@ void logging_begin_record(struct buffer *line, const char *at, const char *event
 {
     char head[HEAD_BYTES];
 
-    (void)buffer_append(line, head, format_head(head, sizeof(head), LOG_LEVEL_INFO, at, event));
+    buffer_append(line, head, format_head(head, sizeof(head), LOG_LEVEL_INFO, at, event));
 }
 
 void logging_end_record(struct buffer *line, enum line_priority priority)
 {
     int errno_before = errno;
 
-    (void)buffer_append_u8(line, '\n');
+    buffer_append_u8(line, '\n');
     if (line->err != ERR_OK) {
         log_error("logging", "record_lost", "err=%s", err_name(line->err));
     } else if (atomic_load(&level_max) != LOG_LEVEL_NONE) {

@@ -114,9 +114,10 @@ void logging_queue_put(const char *line, size_t len, enum line_priority priority
         return;
     }
     (void)pthread_mutex_lock(&queue.lock);
-    if (queue.lines.len - queue.written + len > max ||
-        buffer_append(&queue.lines, line, len) != ERR_OK) {
+    if (queue.lines.len - queue.written + len > max) {
         queue.lost++;
+    } else {
+        buffer_append(&queue.lines, line, len);
     }
     if (priority == LINE_URGENT) {
         write_lines();

@@ -28,21 +28,20 @@ static bool needs_escape(uint32_t point)
 enum err text_escape(struct buffer *out, const void *bytes, size_t len, bool blanks_too)
 {
     const uint8_t *at = bytes;
-    enum err err = ERR_OK;
 
-    while (len > 0 && err == ERR_OK) {
+    while (len > 0) {
         uint32_t point = 0;
         size_t step = utf8_decode(at, len, &point);
         if (step == 0 || needs_escape(point) || (blanks_too && point == ' ')) {
-            err = buffer_printf(out, "\\x%02x", at[0]);
+            buffer_printf(out, "\\x%02x", at[0]);
             step = 1;
         } else {
-            err = buffer_append(out, at, step);
+            buffer_append(out, at, step);
         }
         at += step;
         len -= step;
     }
-    return err;
+    return out->err;
 }
 
 #define NO_DIGIT 16u
@@ -73,23 +72,17 @@ static size_t escape_at(const char *text, size_t len, uint8_t *out)
 
 enum err text_unescape(struct buffer *out, const char *text, size_t len)
 {
-    enum err err = ERR_OK;
-
-    while (len > 0 && err == ERR_OK) {
-        const char *backslash = memchr(text, '\\', len);
-        size_t plain = backslash != NULL ? (size_t)(backslash - text) : len;
-        uint8_t byte = 0;
-        err = buffer_append(out, text, plain);
-        text += plain;
-        len -= plain;
-        if (len > 0 && err == ERR_OK) {
-            size_t step = escape_at(text, len, &byte);
-            err = step != 0 ? buffer_append_u8(out, byte) : ERR_INVALID;
-            text += step;
-            len -= step;
+    while (len > 0) {
+        uint8_t byte = (uint8_t)text[0];
+        size_t step = byte == '\\' ? escape_at(text, len, &byte) : 1;
+        if (step == 0) {
+            return ERR_INVALID;
         }
+        buffer_append_u8(out, byte);
+        text += step;
+        len -= step;
     }
-    return err;
+    return out->err;
 }
 
 void text_plain(char *out, size_t out_bytes, const void *bytes, size_t len)

@@ -39,8 +39,7 @@ struct ini_line {
 };
 
 /* Reads the whole file. With `is_secret`, refuses a file that group or others can access. Fails with ERR_CONFIG and
- * puts the reason into `error`. If a line is at fault, text->line is its number. Can also fail with ERR_MEMORY. Call
- * ini_done in any case. */
+ * puts the reason into `error`. If a line is at fault, text->line is its number. Call ini_done in any case. */
 enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buffer *error);
 
 /* The same for the content of a file, which it copies. Does no I/O. */

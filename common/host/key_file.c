@@ -108,9 +108,9 @@ static enum err load(const char *path, const struct buffer *bytes,
         memcpy(name, key.name, sizeof key.name);
         memcpy(secret, key.secret, sizeof key.secret);
     } else if (text.line > 0) {
-        (void)buffer_printf(error, "%s:%d: %s", path, text.line, fault);
+        buffer_printf(error, "%s:%d: %s", path, text.line, fault);
     } else {
-        (void)buffer_printf(error, "%s: %s", path, fault);
+        buffer_printf(error, "%s: %s", path, fault);
     }
     ini_done(&text);
     buffer_done(&read_error);
@@ -136,7 +136,8 @@ enum err key_file_write(const char *name, const uint8_t secret[KEY_SECRET_BYTES]
     char text[SECRET_TEXT_BYTES + 1];
 
     (void)EVP_EncodeBlock((uint8_t *)text, secret, (int)KEY_SECRET_BYTES);
-    return buffer_printf(out, "# quorumfs key %s\nname = %s\nsecret = %s\n", name, name, text);
+    buffer_printf(out, "# quorumfs key %s\nname = %s\nsecret = %s\n", name, name, text);
+    return out->err;
 }
 
 struct key_fingerprint key_file_fingerprint(const uint8_t secret[KEY_SECRET_BYTES])

@@ -69,8 +69,8 @@ static bool is_comment_part_of_name(const char *name, const char *value, size_t 
 
 static char *copy_value(const char *name, const struct env_line *line)
 {
-    char *value = strndup(line->value, line->len);
-    if (value != NULL && line->comment != NULL) {
+    char *value = xstrndup(line->value, line->len);
+    if (line->comment != NULL) {
         const size_t len = (size_t)(line->comment - line->value);
         if (!is_comment_part_of_name(name, value, len, line->is_comment_after_quote)) {
             value[len] = '\0';
@@ -79,29 +79,26 @@ static char *copy_value(const char *name, const struct env_line *line)
     return value;
 }
 
-/* Returns the last value of `name` in `text`, or NULL if there is no memory. The caller frees it. */
+/* Returns the last value of `name` in `text`. The caller frees it. */
 static char *find_value(const char *text, const char *name)
 {
-    char *copy = strdup(text);
+    AUTO_FREE char *copy = xstrdup(text);
     const char *inherited = getenv(name);
     struct env_line last = {.name = NULL};
     struct env_line line;
-    if (copy == NULL) {
-        return NULL;
-    }
     for (char *rest = copy; env_file_next(&rest, ENV_DROP_BACKSLASHES, &line);) {
         if (strcasecmp(line.name, name) == 0) {
             last = line;
         }
     }
-    char *result =
-        last.name != NULL ? copy_value(name, &last) : strdup(inherited != NULL ? inherited : "");
-    free(copy);
-    return result;
+    if (last.name != NULL) {
+        return copy_value(name, &last);
+    }
+    return xstrdup(inherited != NULL ? inherited : "");
 }
 
 /* Other names are no error, because they are variables for the unit. Destroys the text. */
-static enum err find_mistyped_name(char *text, struct buffer *out)
+static void find_mistyped_name(char *text, struct buffer *out)
 {
     struct env_line line;
     while (env_file_next(&text, ENV_DROP_BACKSLASHES, &line)) {
@@ -110,20 +107,17 @@ static enum err find_mistyped_name(char *text, struct buffer *out)
         nearest_offer(&nearest, SERVERS);
         nearest_offer(&nearest, OPTIONS);
         if (nearest.name != NULL && strcasecmp(nearest.name, line.name) != 0) {
-            return buffer_printf(out, "unknown key '%s'%s", line.name, nearest_hint(&nearest).text);
+            buffer_printf(out, "unknown key '%s'%s", line.name, nearest_hint(&nearest).text);
+            return;
         }
     }
-    return ERR_OK;
 }
 
 static enum err take_setting(const char *text, const char *name, char **out, struct buffer *error)
 {
     *out = find_value(text, name);
-    if (*out == NULL) {
-        return ERR_MEMORY;
-    }
     if (strpbrk(*out, "\r\n") != NULL) {
-        (void)buffer_printf(error, "%s has a line break: close its quotes", name);
+        buffer_printf(error, "%s has a line break: close its quotes", name);
         return ERR_CONFIG;
     }
     return ERR_OK;
@@ -131,23 +125,15 @@ static enum err take_setting(const char *text, const char *name, char **out, str
 
 enum err mount_file_read(const char *path, struct mount_file *out, struct buffer *error)
 {
-    struct ini text;
+    AUTO(ini_done) struct ini text = {.line = 0};
+
     *out = (struct mount_file){0};
-    enum err err = ini_read(path, /* is_secret */ false, &text, error);
-    if (err == ERR_OK) {
-        err = take_setting(text.rest, MOUNTPOINT, &out->mountpoint, error);
-    }
-    if (err == ERR_OK) {
-        err = take_setting(text.rest, SERVERS, &out->servers, error);
-    }
-    if (err == ERR_OK) {
-        err = take_setting(text.rest, OPTIONS, &out->options, error);
-    }
-    if (err == ERR_OK) {
-        err = find_mistyped_name(text.rest, &out->warning);
-    }
-    ini_done(&text);
-    return err;
+    TRY(ini_read(path, /* is_secret */ false, &text, error));
+    TRY(take_setting(text.rest, MOUNTPOINT, &out->mountpoint, error));
+    TRY(take_setting(text.rest, SERVERS, &out->servers, error));
+    TRY(take_setting(text.rest, OPTIONS, &out->options, error));
+    find_mistyped_name(text.rest, &out->warning);
+    return ERR_OK;
 }
 
 void mount_file_done(struct mount_file *file)

@@ -21,7 +21,7 @@ struct mount_file {
 /* The file has the syntax of EnvironmentFile= in systemd.exec(5), in any encoding that ini_read accepts. A comment may also
  * follow a value, unless it can be part of a name that is in use. Names may have
  * any letter case, and unknown ones are ignored. The environment gives the defaults. Fails with ERR_CONFIG and a reason
- * in `error`, or with ERR_MEMORY. Call mount_file_done in any case. */
+ * in `error`. Call mount_file_done in any case. */
 enum err mount_file_read(const char *path, struct mount_file *out, struct buffer *error);
 
 void mount_file_done(struct mount_file *file);

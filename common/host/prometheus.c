@@ -8,15 +8,18 @@
 
 enum err prometheus_head(struct buffer *out, const char *name, const char *type, const char *help)
 {
-    return buffer_printf(out, "# HELP quorumfs_%s %s\n# TYPE quorumfs_%s %s\n", name, help, name,
-                         type);
+    buffer_printf(out, "# HELP quorumfs_%s %s\n# TYPE quorumfs_%s %s\n", name, help, name, type);
+    return out->err;
 }
 
 enum err prometheus_value(struct buffer *out, const char *name, const char *labels, uint64_t value)
 {
-    return labels[0] != '\0'
-               ? buffer_printf(out, "quorumfs_%s{%s} %" PRIu64 "\n", name, labels, value)
-               : buffer_printf(out, "quorumfs_%s %" PRIu64 "\n", name, value);
+    if (labels[0] != '\0') {
+        buffer_printf(out, "quorumfs_%s{%s} %" PRIu64 "\n", name, labels, value);
+    } else {
+        buffer_printf(out, "quorumfs_%s %" PRIu64 "\n", name, value);
+    }
+    return out->err;
 }
 
 enum err prometheus_histogram(struct buffer *out, const char *name, const char *labels,
@@ -24,20 +27,17 @@ enum err prometheus_histogram(struct buffer *out, const char *name, const char *
 {
     const char *comma = labels[0] != '\0' ? "," : "";
     uint64_t count = 0;
-    enum err err = ERR_OK;
 
-    for (size_t i = 0; i < HISTOGRAM_BUCKETS && err == ERR_OK; i++) {
+    for (size_t i = 0; i < HISTOGRAM_BUCKETS; i++) {
         count += from->bucket[i];
-        err = buffer_printf(out, "quorumfs_%s_bucket{%s%sle=\"%g\"} %" PRIu64 "\n", name, labels,
-                            comma, (double)histogram_bound_us(i) / 1e6, count);
+        buffer_printf(out, "quorumfs_%s_bucket{%s%sle=\"%g\"} %" PRIu64 "\n", name, labels, comma,
+                      (double)histogram_bound_us(i) / 1e6, count);
     }
     count += from->longer;
-    if (err != ERR_OK) {
-        return err;
-    }
-    return buffer_printf(out,
-                         "quorumfs_%s_bucket{%s%sle=\"+Inf\"} %" PRIu64
-                         "\nquorumfs_%s_sum{%s} %g\nquorumfs_%s_count{%s} %" PRIu64 "\n",
-                         name, labels, comma, count, name, labels, (double)from->total_us / 1e6,
-                         name, labels, count);
+    buffer_printf(out,
+                  "quorumfs_%s_bucket{%s%sle=\"+Inf\"} %" PRIu64
+                  "\nquorumfs_%s_sum{%s} %g\nquorumfs_%s_count{%s} %" PRIu64 "\n",
+                  name, labels, comma, count, name, labels, (double)from->total_us / 1e6, name,
+                  labels, count);
+    return out->err;
 }

@@ -24,6 +24,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/memory.h"
 #include "common/host/thread.h"
 
 struct lookup {
@@ -212,10 +213,7 @@ static int find(struct lookup_list *lookups, const char *host, uint16_t port, st
     if (!make_room(lookups)) {
         return UV_EAI_AGAIN;
     }
-    struct lookup *lookup = calloc(1, sizeof(*lookup));
-    if (lookup == NULL) {
-        return UV_EAI_MEMORY;
-    }
+    struct lookup *lookup = xcalloc(1, sizeof(*lookup));
     (void)pthread_mutex_init(&lookup->mutex, NULL);
     lookup->number = ++lookups->last_number;
     memcpy(lookup->record.host, host, strlen(host) + 1);

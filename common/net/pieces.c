@@ -53,8 +53,11 @@ enum err pieces_take(struct buffer *pieces, const struct frame *frame, Wire__ToC
     wire_free(&(*out_message)->base);
     *out_message = NULL;
     pieces->max = FRAME_HEADER_BYTES + FRAME_BYTES_MAX;
-    err = buffer_append(pieces, frame->raw, frame->raw_len);
-    if (err == ERR_OK && is_last) {
+    if (!buffer_has_room(pieces, frame->raw_len)) {
+        return ERR_TOO_BIG;
+    }
+    buffer_append(pieces, frame->raw, frame->raw_len);
+    if (is_last) {
         err = unpack_joined(pieces, out_message);
         buffer_done(pieces);
     }

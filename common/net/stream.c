@@ -135,9 +135,8 @@ static void take_shared(struct stream *stream, const uint8_t *bytes, size_t len)
 {
     size_t taken = cut_frames(stream, bytes, len);
 
-    if (stream->life == LIFE_OPEN && taken < len &&
-        buffer_append(&stream->in, bytes + taken, len - taken) != ERR_OK) {
-        stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
+    if (stream->life == LIFE_OPEN && taken < len) {
+        buffer_append(&stream->in, bytes + taken, len - taken);
     }
 }
 
@@ -223,10 +222,6 @@ static void switch_to_tls(struct stream *stream)
 {
     struct buffer rest = stream->in;
 
-    if (stream->tls == NULL) {
-        stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
-        return;
-    }
     stream->security = SECURITY_HANDSHAKE;
     stream->in = (struct buffer){0};
     take_encrypted(stream, rest.data, rest.len);
@@ -252,10 +247,6 @@ static void decide_tls(struct stream *stream, uint8_t first)
         return;
     }
     stream->tls = tls_new_server(stream->offered_tls);
-    if (stream->tls == NULL) {
-        stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
-        return;
-    }
     stream->security = SECURITY_HANDSHAKE;
 }
 
@@ -267,7 +258,7 @@ static bool is_encrypted(const struct stream *stream)
     return stream->security >= SECURITY_HANDSHAKE;
 }
 
-/* Returns room for STREAM_READ_BYTES, or NULL if there is no memory. */
+/* Returns room for STREAM_READ_BYTES. */
 static uint8_t *room_to_read(struct stream *stream)
 {
     return stream->in.len != 0 && !is_encrypted(stream)
@@ -284,8 +275,6 @@ static void on_read_end(struct stream *stream, ssize_t status)
         stream_fail(stream, STREAM_MALFORMED, "closed in the middle of a frame");
     } else if (status == UV_EOF) {
         stream_fail(stream, STREAM_CLOSED, "closed by the other side");
-    } else if (status == UV_ENOBUFS) {
-        stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
     } else {
         stream_fail(stream, STREAM_LOST, uv_strerror((int)status));
     }
@@ -366,12 +355,8 @@ static void on_read(uv_stream_t *uv_stream, ssize_t count, const uv_buf_t *buf)
 static void read_now(struct stream *stream)
 {
     uint8_t *room = room_to_read(stream);
-
-    if (room == NULL) {
-        on_read_end(stream, UV_ENOBUFS);
-        return;
-    }
     ssize_t count = read(stream_fd(stream), room, STREAM_READ_BYTES);
+
     if (count >= 0) {
         take_read(stream, room, count != 0 ? count : UV_EOF);
     } else if (errno != EAGAIN && errno != EINTR) {

@@ -60,8 +60,8 @@ enum stream_break {
     STREAM_CONNECT_FAILED, /* stream_dial only */
     STREAM_MALFORMED,      /* invalid frame, or end of stream within a frame */
     STREAM_FULL,           /* unsent output exceeds SEND_QUEUE_BYTES_MAX */
-    STREAM_NO_MEMORY,
-    STREAM_INSECURE, /* no TLS, a wrong key, or data altered in transit */
+    STREAM_UNSENDABLE,     /* the output could not be packed or encrypted */
+    STREAM_INSECURE,       /* no TLS, a wrong key, or data altered in transit */
 };
 
 struct stream_events {
@@ -151,7 +151,7 @@ enum err stream_subject(const struct stream *stream, struct buffer *out);
  * stream is ended, broken or full. The caller must then drop the message. */
 struct buffer *stream_send_begin(struct stream *stream);
 /* `err` is the result of packing the frames. If it is an error, the next flush fails the stream: with STREAM_FULL
- * for ERR_LIMIT, otherwise with STREAM_NO_MEMORY. */
+ * for ERR_LIMIT, otherwise with STREAM_UNSENDABLE. */
 void stream_send_end(struct stream *stream, enum err err);
 
 /* Writes as much queued output as the kernel accepts now. Invokes no callback; the next stream_hub_flush writes the

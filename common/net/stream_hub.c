@@ -127,14 +127,15 @@ void stream_set_input(struct stream *stream, enum stream_input input)
 
 enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop)
 {
-    *hub = (struct stream_hub){
-        .loop = loop, .read_bytes = malloc(STREAM_READ_BYTES), .iteration_ns = STREAM_ITERATION_NS};
+    *hub = (struct stream_hub){.loop = loop,
+                               .read_bytes = xmalloc(STREAM_READ_BYTES),
+                               .iteration_ns = STREAM_ITERATION_NS};
     TAILQ_INIT(&hub->changed);
     TAILQ_INIT(&hub->continued);
     for (size_t rank = 0; rank < STREAM_RANKS; rank++) {
         TAILQ_INIT(&hub->waiting[rank]);
     }
-    return hub->read_bytes != NULL ? ERR_OK : ERR_MEMORY;
+    return ERR_OK;
 }
 
 void stream_hub_done(struct stream_hub *hub)

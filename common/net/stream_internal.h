@@ -52,7 +52,7 @@ enum stream_input {
 enum stream_fault {
     FAULT_NONE,
     FAULT_CONNECT, /* see connect_status */
-    FAULT_MEMORY,
+    FAULT_UNSENDABLE,
     FAULT_FULL, /* the output exceeds SEND_QUEUE_BYTES_MAX */
 };
 

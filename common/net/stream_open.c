@@ -18,21 +18,15 @@
 static struct stream *stream_new(struct stream_hub *hub, bool is_unix,
                                  const struct stream_events *events, void *arg)
 {
-    struct stream *stream = calloc(1, sizeof(*stream));
+    struct stream *stream = xmalloc(sizeof(*stream));
 
-    if (stream == NULL) {
-        return NULL;
-    }
     *stream = (struct stream){.hub = hub,
                               .events = events,
                               .arg = arg,
                               .rank = events->is_urgent ? STREAM_URGENT : STREAM_ADMITTED};
     int status = is_unix ? uv_pipe_init(hub->loop, &stream->uv.pipe, 0)
                          : uv_tcp_init(hub->loop, &stream->uv.tcp);
-    if (status != 0) {
-        free(stream);
-        return NULL;
-    }
+    CHECK(status == 0); /* Neither creates a socket yet. */
     stream->uv.handle.data = stream;
     hub->count++;
     return stream;
@@ -67,12 +61,8 @@ struct stream *stream_accept(struct stream_hub *hub, int fd, const struct stream
 {
     bool is_unix = is_unix_socket(fd);
     struct stream *stream = stream_new(hub, is_unix, events, arg);
-
-    if (stream == NULL) {
-        (void)close(fd);
-        return NULL;
-    }
     int status = is_unix ? uv_pipe_open(&stream->uv.pipe, fd) : uv_tcp_open(&stream->uv.tcp, fd);
+
     if (status == 0) {
         stream->connection = CONNECTION_UP;
         stream->rank = events->is_urgent ? STREAM_URGENT : STREAM_NEW;
@@ -102,7 +92,9 @@ static void begin_handshake(struct stream *stream)
 {
     struct buffer nothing = {0};
 
-    (void)tls_take(stream->tls, NULL, 0, &nothing, &stream->encrypted);
+    if (tls_take(stream->tls, NULL, 0, &nothing, &stream->encrypted) == TLS_FAILED) {
+        stream->fault = FAULT_UNSENDABLE;
+    }
     stream_schedule_flush(stream);
 }
 
@@ -118,10 +110,6 @@ void stream_begin_tls(struct stream *stream, const struct tls_psk *key,
     CHECK(stream->tls == NULL && stream->encrypted.len == 0);
     stream->tls = key != NULL ? tls_new_client(key) : tls_new_server(server);
     stream->security = SECURITY_NEXT;
-    if (stream->tls == NULL) {
-        stream_send_end(stream, ERR_MEMORY);
-        return;
-    }
     stream->encrypted = stream->out; /* earlier output goes out unencrypted */
     stream->out = (struct buffer){0};
     if (key != NULL) {
@@ -221,13 +209,8 @@ struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *t
 {
     bool is_unix = to->host[0] == '/';
     struct tls *tls = to->key != NULL ? tls_new_client(to->key) : NULL;
-    struct stream *stream =
-        to->key != NULL && tls == NULL ? NULL : stream_new(hub, is_unix, events, arg);
+    struct stream *stream = stream_new(hub, is_unix, events, arg);
 
-    if (stream == NULL) {
-        tls_free(tls);
-        return NULL;
-    }
     stream->tls = tls;
     stream->security = tls != NULL ? SECURITY_HANDSHAKE : SECURITY_PLAIN;
     if (is_unix) {

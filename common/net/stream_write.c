@@ -70,7 +70,7 @@ void stream_trim(struct stream *stream)
     }
 }
 
-/* Encrypts the next part of the output. Sets FAULT_MEMORY if there is no memory. */
+/* Encrypts the next part of the output. */
 static void encrypt_next(struct stream *stream)
 {
     struct buffer *out = &stream->out;
@@ -78,7 +78,7 @@ static void encrypt_next(struct stream *stream)
 
     if (tls_send(stream->tls, out->data + stream->out_encrypted, count, &stream->encrypted) !=
         ERR_OK) {
-        stream->fault = FAULT_MEMORY;
+        stream->fault = FAULT_UNSENDABLE;
         return;
     }
     stream->out_encrypted += count;
@@ -101,7 +101,7 @@ static bool needs_own_records(const struct stream *stream)
 void stream_send_end(struct stream *stream, enum err err)
 {
     if (err != ERR_OK && stream->fault == FAULT_NONE) {
-        stream->fault = err == ERR_LIMIT ? FAULT_FULL : FAULT_MEMORY;
+        stream->fault = err == ERR_LIMIT ? FAULT_FULL : FAULT_UNSENDABLE;
     }
     while (stream->fault == FAULT_NONE && needs_own_records(stream) &&
            stream->out_encrypted < stream->out.len) {
@@ -110,7 +110,7 @@ void stream_send_end(struct stream *stream, enum err err)
     stream_schedule_flush(stream);
 }
 
-/* Returns the buffer to write next. Sets FAULT_MEMORY if the output cannot be encrypted. */
+/* Returns the buffer to write next. Sets FAULT_UNSENDABLE if the output cannot be encrypted. */
 static struct buffer *find_next(struct stream *stream)
 {
     if (stream->tls == NULL) {
@@ -235,8 +235,8 @@ static void report_fault(struct stream *stream)
     case FAULT_CONNECT:
         stream_fail(stream, STREAM_CONNECT_FAILED, uv_strerror(stream->connect_status));
         break;
-    case FAULT_MEMORY:
-        stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
+    case FAULT_UNSENDABLE:
+        stream_fail(stream, STREAM_UNSENDABLE, "a message is too large, or TLS has failed");
         break;
     case FAULT_FULL:
         stream_fail(stream, STREAM_FULL, "the other side does not read its messages");

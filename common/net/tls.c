@@ -65,7 +65,8 @@ static int on_write(BIO *bio, const char *bytes, int len)
     if (tls->is_unknown) {
         return len; /* Discard OpenSSL's alert, because refuse_unknown sends a better one. */
     }
-    return buffer_append(tls->to, bytes, (size_t)len) == ERR_OK ? len : -1;
+    buffer_append(tls->to, bytes, (size_t)len);
+    return len;
 }
 
 static long on_control(BIO *bio, int command, long number, void *pointer)
@@ -78,7 +79,7 @@ static long on_control(BIO *bio, int command, long number, void *pointer)
 
 /* ---- keys ---- */
 
-/* Wraps a key in the session object that OpenSSL expects. Returns NULL if there is no memory. */
+/* Wraps a key in the session object that OpenSSL expects. Returns NULL if OpenSSL fails. */
 static SSL_SESSION *session_of(SSL *ssl, const struct tls_psk *psk)
 {
     static const unsigned char aes_128_gcm_sha256[] = {0x13, 0x01};
@@ -259,28 +260,31 @@ void tls_prepare(void)
 
 /* ---- new and free ---- */
 
-static struct tls *tls_new(const struct tls_server *server)
+static SSL *ssl_new(const struct tls_server *server)
 {
-    struct tls *tls = calloc(1, sizeof(*tls));
-
     tls_prepare();
-    if (tls == NULL || shared.client == NULL || shared.server == NULL) {
-        free(tls);
+    if (shared.client == NULL || shared.server == NULL) {
         return NULL;
     }
     if (server == NULL) {
-        tls->ssl = SSL_new(shared.client);
-    } else {
-        tls->ssl =
-            SSL_new(server->certificates != NULL ? server->certificates->context : shared.server);
+        return SSL_new(shared.client);
     }
-    BIO *bio = BIO_new(shared.method);
-    if (tls->ssl == NULL || bio == NULL || SSL_set_app_data(tls->ssl, tls) != 1) {
-        (void)BIO_free(bio);
-        SSL_free(tls->ssl);
-        free(tls);
-        return NULL;
+    return SSL_new(server->certificates != NULL ? server->certificates->context : shared.server);
+}
+
+/* The system's configuration of OpenSSL can forbid our ciphers. That fails each connection, and ends no program. */
+static struct tls *tls_new(const struct tls_server *server)
+{
+    struct tls *tls = xcalloc(1, sizeof(*tls));
+
+    tls->ssl = ssl_new(server);
+    if (tls->ssl == NULL || SSL_set_app_data(tls->ssl, tls) != 1) {
+        tls->state = TLS_FAILED;
+        (void)snprintf(tls->reason, sizeof(tls->reason),
+                       "this host's OpenSSL cannot set up TLS 1.3");
+        return tls;
     }
+    BIO *bio = memory_or_end(BIO_new(shared.method));
     BIO_set_data(bio, tls);
     BIO_set_init(bio, 1);
     SSL_set_bio(tls->ssl, bio, bio); /* tls->ssl now owns the BIO */
@@ -291,7 +295,7 @@ struct tls *tls_new_client(const struct tls_psk *psk)
 {
     struct tls *tls = tls_new(NULL);
 
-    if (tls != NULL) {
+    if (tls->state != TLS_FAILED) {
         tls->psk = *psk;
         SSL_set_connect_state(tls->ssl);
     }
@@ -302,7 +306,7 @@ struct tls *tls_new_server(const struct tls_server *server)
 {
     struct tls *tls = tls_new(server);
 
-    if (tls != NULL) {
+    if (tls->state != TLS_FAILED) {
         tls->server = server;
         if (server->certificates != NULL && server->accepts_anonymous) {
             SSL_set_verify(tls->ssl, SSL_VERIFY_PEER, NULL);
@@ -360,7 +364,7 @@ static void refuse_unknown(struct tls *tls)
 {
     static const uint8_t unknown_psk_identity[] = {0x15, 3, 3, 0, 2, 2, 115};
 
-    (void)buffer_append(tls->to, unknown_psk_identity, sizeof(unknown_psk_identity));
+    buffer_append(tls->to, unknown_psk_identity, sizeof(unknown_psk_identity));
     if (tls->psk.name[0] != '\0') {
         fail(tls, "unknown key", true);
     } else {
@@ -394,7 +398,7 @@ static void explain(struct tls *tls)
             return;
         }
     }
-    fail(tls, text != NULL ? text : "out of memory", false);
+    fail(tls, text != NULL ? text : "OpenSSL has failed", false);
 }
 
 /* Handles an unsuccessful OpenSSL call. */
@@ -441,12 +445,7 @@ static void run_handshake(struct tls *tls)
 static void take_records(struct tls *tls, struct buffer *plain)
 {
     while (tls->state == TLS_SECURED) {
-        uint8_t *room = buffer_reserve(plain, RECORD_BYTES);
-        if (room == NULL) {
-            fail(tls, "out of memory", false);
-            return;
-        }
-        int count = SSL_read(tls->ssl, room, RECORD_BYTES);
+        int count = SSL_read(tls->ssl, buffer_reserve(plain, RECORD_BYTES), RECORD_BYTES);
         if (count > 0) {
             plain->len += (size_t)count;
         } else {
@@ -484,15 +483,15 @@ enum err tls_send(struct tls *tls, const void *bytes, size_t len, struct buffer 
     if (len == 0) {
         return ERR_OK;
     }
-    /* Grow `out` once and not for each record. A failure shows when a record is appended. */
+    /* Grow `out` once and not for each record. */
     (void)buffer_reserve(out, len + howmany(len, RECORD_BYTES) * RECORD_EXTRA_BYTES);
     ERR_clear_error();
     tls->to = out;
     if (SSL_write_ex(tls->ssl, bytes, len, &written) != 1) {
-        fail(tls, "out of memory", false);
+        explain(tls);
     }
     tls->to = NULL;
-    return tls->state != TLS_FAILED ? ERR_OK : ERR_MEMORY;
+    return tls->state != TLS_FAILED ? ERR_OK : ERR_CLOSED;
 }
 
 static bool is_established(const struct tls *tls)
@@ -517,11 +516,9 @@ const char *tls_key_name(const struct tls *tls)
 
 enum err tls_subject(const struct tls *tls, struct buffer *out)
 {
-    X509 *certificate = SSL_get0_peer_certificate(tls->ssl);
+    X509 *certificate = is_established(tls) ? SSL_get0_peer_certificate(tls->ssl) : NULL;
 
-    return certificate != NULL && is_established(tls)
-               ? tls_append_name(X509_get_subject_name(certificate), out)
-               : ERR_OK;
+    return certificate != NULL ? tls_append_name(X509_get_subject_name(certificate), out) : ERR_OK;
 }
 
 bool tls_is_key_refused(const struct tls *tls)

@@ -79,7 +79,7 @@ enum tls_state {
 struct tls;
 
 /* tls_new_client creates the client side of a connection and copies the key. tls_new_server creates the server side.
- * `server` must outlive the connection. Both functions return NULL if there is no memory. */
+ * `server` must outlive the connection. */
 struct tls *tls_new_client(const struct tls_psk *psk);
 struct tls *tls_new_server(const struct tls_server *server);
 void tls_free(struct tls *tls); /* accepts NULL */
@@ -89,8 +89,8 @@ void tls_free(struct tls *tls); /* accepts NULL */
 enum tls_state tls_take(struct tls *tls, const void *bytes, size_t len, struct buffer *plain,
                         struct buffer *out);
 
-/* Encrypts bytes and appends them to `out`. Must not be called during the handshake. Fails with ERR_MEMORY, or with
- * ERR_CLOSED if the connection has failed. */
+/* Encrypts bytes and appends them to `out`. Must not be called during the handshake. Fails with ERR_CLOSED
+ * if the connection has failed. */
 enum err tls_send(struct tls *tls, const void *bytes, size_t len, struct buffer *out);
 
 /* Writes close_notify to `out`. */
@@ -101,7 +101,7 @@ void tls_end(struct tls *tls, struct buffer *out);
 const char *tls_key_name(const struct tls *tls);
 
 /* Appends the subject of the peer's certificate in Java's format (RFC 2253), such as "CN=web1,O=Example". Appends
- * nothing if the peer has presented no certificate. Can fail with ERR_MEMORY. */
+ * nothing if the peer has presented no certificate. Fails with ERR_TOO_BIG, or with ERR_MALFORMED if it has no text form. */
 enum err tls_subject(const struct tls *tls, struct buffer *out);
 
 /* The reason for a failure, as a sentence for the local log. Valid as long as the struct. */

@@ -77,15 +77,13 @@ static bool is_renewed(const X509 *authority, const STACK_OF(X509) * list)
     return false;
 }
 
-static enum err check_all_dates(SSL_CTX *context, const char *certificate, const char *authorities,
-                                struct validity *out)
+static void check_all_dates(SSL_CTX *context, const char *certificate, const char *authorities,
+                            struct validity *out)
 {
-    STACK_OF(X509) *trusted = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(context));
+    STACK_OF(X509) *trusted =
+        memory_or_end(X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(context)));
     STACK_OF(X509) *chain = NULL;
 
-    if (trusted == NULL) {
-        return ERR_MEMORY;
-    }
     check_dates(SSL_CTX_get0_certificate(context), certificate, /* is_authority */ false, out);
     (void)SSL_CTX_get0_chain_certs(context, &chain);
     for (int i = 0; i < sk_X509_num(chain); i++) {
@@ -97,7 +95,6 @@ static enum err check_all_dates(SSL_CTX *context, const char *certificate, const
         }
     }
     sk_X509_pop_free(trusted, X509_free);
-    return ERR_OK;
 }
 
 /* ---- files ---- */
@@ -112,8 +109,8 @@ static enum err describe_failure(const char *file, const char *what, struct buff
                      ? "Permission denied; the user of the replica must be able to read it"
                      : strerror(ERR_GET_REASON(first));
     }
-    (void)buffer_printf(error, "%s: %s%s%s", file, what, reason != NULL ? ": " : "",
-                        reason != NULL ? reason : "");
+    buffer_printf(error, "%s: %s%s%s", file, what, reason != NULL ? ": " : "",
+                  reason != NULL ? reason : "");
     return ERR_CONFIG;
 }
 
@@ -142,10 +139,10 @@ static enum err read_key(SSL_CTX *context, const char *key, struct buffer *error
                    SSL_CTX_check_private_key(context) == 1;
     SSL_CTX_set_default_passwd_cb_userdata(context, NULL);
     if (is_encrypted) {
-        (void)buffer_printf(error,
-                            "%s: the key is encrypted, and a service cannot ask for its password; "
-                            "decrypt it: openssl pkey -in %s -out NEW_FILE",
-                            key, key);
+        buffer_printf(error,
+                      "%s: the key is encrypted, and a service cannot ask for its password; "
+                      "decrypt it: openssl pkey -in %s -out NEW_FILE",
+                      key, key);
         return ERR_CONFIG;
     }
     return is_read ? ERR_OK
@@ -179,17 +176,16 @@ static enum err read_files(SSL_CTX *context, const char *certificate, const char
 enum err tls_certificates_read(const char *certificate, const char *key, const char *authorities,
                                struct tls_certificates **out, struct buffer *error)
 {
-    struct tls_certificates *certificates = calloc(1, sizeof(*certificates));
     SSL_CTX *context = tls_make_server_context();
-    enum err err = ERR_MEMORY;
 
-    if (certificates == NULL || context == NULL ||
-        SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) != 1 ||
+    if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) != 1 ||
         /* Pre-shared keys need SHA-256, so we prefer those suites. */
         SSL_CTX_set_ciphersuites(context, TLS_KEY_SUITES ":TLS_AES_256_GCM_SHA384") != 1 ||
         /* For TLS 1.2, allow only ciphers with forward secrecy. */
         SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20") != 1) {
-        goto out;
+        SSL_CTX_free(context);
+        buffer_printf(error, "this host's OpenSSL cannot set up TLS");
+        return ERR_UNSUPPORTED;
     }
     /* OpenSSL requires a session id context whenever peer verification is on, even for connections with a pre-shared
      * key. */
@@ -198,19 +194,14 @@ enum err tls_certificates_read(const char *certificate, const char *key, const c
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     /* As in a Java truststore, an authority is trusted even without its root certificate. */
     (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
-    err = read_files(context, certificate, key, authorities, error);
-    if (err == ERR_OK) {
-        err = check_all_dates(context, certificate, authorities, &certificates->validity);
-    }
-
-out:
+    enum err err = read_files(context, certificate, key, authorities, error);
     if (err != ERR_OK) {
         SSL_CTX_free(context);
-        free(certificates);
         return err;
     }
-    certificates->context = context;
-    *out = certificates;
+    *out = xcalloc(1, sizeof(**out));
+    (*out)->context = context;
+    check_all_dates(context, certificate, authorities, &(*out)->validity);
     return ERR_OK;
 }
 
@@ -270,14 +261,15 @@ static enum err append_value(const ASN1_STRING *value, bool as_hex, struct buffe
 {
     unsigned long flags = as_hex ? ASN1_STRFLGS_DUMP_ALL | ASN1_STRFLGS_DUMP_DER
                                  : ASN1_STRFLGS_RFC2253 & ~(unsigned long)ASN1_STRFLGS_ESC_MSB;
-    BIO *text = BIO_new(BIO_s_mem());
+    BIO *text = memory_or_end(BIO_new(BIO_s_mem()));
     char *bytes = NULL;
     size_t start = out->len;
-    enum err err = ERR_MEMORY;
+    enum err err = ERR_MALFORMED;
 
-    if (text != NULL && ASN1_STRING_print_ex(text, value, flags) >= 0) {
+    if (ASN1_STRING_print_ex(text, value, flags) >= 0) {
         long len = BIO_get_mem_data(text, &bytes);
-        err = buffer_append(out, bytes, (size_t)len);
+        buffer_append(out, bytes, (size_t)len);
+        err = out->err;
     }
     for (size_t i = start; as_hex && i < out->len; i++) {
         out->data[i] = (uint8_t)tolower(out->data[i]);
@@ -295,10 +287,7 @@ static enum err append_entry(const X509_NAME_ENTRY *entry, struct buffer *out)
     if (name == NULL) {
         (void)OBJ_obj2txt(number, sizeof(number), object, /* no_name */ 1);
     }
-    enum err err = buffer_printf(out, "%s=", name != NULL ? name : number);
-    if (err != ERR_OK) {
-        return err;
-    }
+    buffer_printf(out, "%s=", name != NULL ? name : number);
     return append_value(X509_NAME_ENTRY_get_data(entry), name == NULL, out);
 }
 
@@ -318,21 +307,18 @@ static int find_first(const X509_NAME *name, int last)
 enum err tls_append_name(const X509_NAME *name, struct buffer *out)
 {
     int count = X509_NAME_entry_count(name);
-    enum err err = ERR_OK;
 
     /* Write the components (RDN sets) of the name in reverse order. */
-    for (int end = count; end > 0 && err == ERR_OK;) {
+    for (int end = count; end > 0;) {
         int first = find_first(name, end - 1);
 
-        for (int i = first; i < end && err == ERR_OK; i++) {
+        for (int i = first; i < end; i++) {
             if (i > first || end < count) {
-                err = buffer_append_u8(out, i > first ? '+' : ',');
+                buffer_append_u8(out, i > first ? '+' : ',');
             }
-            if (err == ERR_OK) {
-                err = append_entry(X509_NAME_get_entry(name, i), out);
-            }
+            TRY(append_entry(X509_NAME_get_entry(name, i), out));
         }
         end = first;
     }
-    return err;
+    return ERR_OK;
 }

@@ -16,8 +16,8 @@ struct tls_certificates {
     struct validity validity;
 };
 
-/* Returns a server context for pre-shared keys, or NULL if there is no memory. Free it with SSL_CTX_free. */
+/* Returns a server context for pre-shared keys, or NULL if OpenSSL fails. Free it with SSL_CTX_free. */
 SSL_CTX *tls_make_server_context(void);
 
-/* Appends a name in the format of Java's X500Principal.getName. Can fail with ERR_MEMORY. */
+/* Appends a name in the format of Java's X500Principal.getName. Fails like tls_subject. */
 enum err tls_append_name(const X509_NAME *name, struct buffer *out);

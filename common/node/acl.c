@@ -49,23 +49,18 @@ bool acl_next(const uint8_t *list, size_t len, size_t *at, struct acl_line *out)
 
 enum err acl_append(struct buffer *list, const struct acl_line *line)
 {
-    size_t before = list->len;
-    enum err err = buffer_append_be32(list, line->perms);
+    size_t len = sizeof line->perms + sizeof line->scheme_len + line->scheme_len +
+                 sizeof line->id_len + line->id_len;
 
-    if (err == ERR_OK) {
-        err = buffer_append_u8(list, line->scheme_len);
+    if (buffer_reserve(list, len) == NULL) {
+        return ERR_TOO_BIG;
     }
-    if (err == ERR_OK) {
-        err = buffer_append(list, line->scheme, line->scheme_len);
-    }
-    if (err == ERR_OK) {
-        err = buffer_append_be16(list, line->id_len);
-    }
-    if (err == ERR_OK) {
-        err = buffer_append(list, line->id, line->id_len);
-    }
-    list->len = err == ERR_OK ? list->len : before;
-    return err;
+    buffer_append_be32(list, line->perms);
+    buffer_append_u8(list, line->scheme_len);
+    buffer_append(list, line->scheme, line->scheme_len);
+    buffer_append_be16(list, line->id_len);
+    buffer_append(list, line->id, line->id_len);
+    return ERR_OK;
 }
 
 bool acl_is_valid(const uint8_t *list, size_t len)
@@ -293,13 +288,13 @@ enum err acl_parse(const char *text, size_t len, struct buffer *out)
 
 static void print_line(const struct acl_line *line, struct buffer *out)
 {
-    (void)buffer_append(out, line->scheme, line->scheme_len);
-    (void)buffer_append_u8(out, ':');
-    (void)buffer_append(out, line->id, line->id_len);
-    (void)buffer_append_u8(out, ':');
+    buffer_append(out, line->scheme, line->scheme_len);
+    buffer_append_u8(out, ':');
+    buffer_append(out, line->id, line->id_len);
+    buffer_append_u8(out, ':');
     for (size_t i = 0; i < LETTERS; i++) {
         if ((line->perms & (uint32_t)letters[i].perm) != 0) {
-            (void)buffer_append_u8(out, (uint8_t)letters[i].letter);
+            buffer_append_u8(out, (uint8_t)letters[i].letter);
         }
     }
 }
@@ -315,7 +310,7 @@ enum err acl_print(const uint8_t *list, size_t len, struct buffer *out)
     while (acl_next(list, len, &at, &line)) {
         print_line(&line, out);
         if (at != len) {
-            (void)buffer_append_u8(out, ',');
+            buffer_append_u8(out, ',');
         }
     }
     return out->err;

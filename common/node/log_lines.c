@@ -35,7 +35,6 @@ struct joining {
     const Wire__LoggedChange *change; /* the change being processed */
     ProtobufCBinaryData scope;        /* the path that the journal was following at `change` */
     size_t position;
-    enum err err;
 };
 
 static bool is_equal(ProtobufCBinaryData a, ProtobufCBinaryData b)
@@ -92,9 +91,8 @@ static void remember(struct joining *joining, ProtobufCBinaryData path, const st
 {
     size_t index = (size_t)(line - joining->lines);
 
-    if (joining->joins &&
-        omap_put(joining->newest, path.data, path.len, &index, sizeof index) != ERR_OK) {
-        joining->err = ERR_MEMORY;
+    if (joining->joins) {
+        omap_put(joining->newest, path.data, path.len, &index, sizeof index);
     }
 }
 
@@ -303,20 +301,17 @@ enum err log_lines_make(const struct log_change *changes, size_t count, bool joi
                         struct log_line **out, size_t *out_count)
 {
     struct joining joining = {
-        .lines = calloc(count + 1, sizeof(struct log_line)), .newest = omap_new(), .joins = joins};
+        .lines = xcalloc(count + 1, sizeof(struct log_line)), .newest = omap_new(), .joins = joins};
 
-    joining.err = joining.lines != NULL && joining.newest != NULL ? ERR_OK : ERR_MEMORY;
-    for (; joining.err == ERR_OK && joining.position < count; joining.position++) {
+    for (; joining.position < count; joining.position++) {
         const struct log_change *change = &changes[count - 1 - joining.position];
         joining.change = change->logged;
         joining.scope = wire_bytes(change->scope, strlen(change->scope));
         take_change(&joining);
     }
-    if (joining.err == ERR_OK) {
-        finish(&joining);
-    }
+    finish(&joining);
     omap_free(joining.newest);
     *out = joining.lines;
     *out_count = joining.count;
-    return joining.err;
+    return ERR_OK;
 }

@@ -80,13 +80,13 @@ enum frame_state frame_parse(const uint8_t *bytes, size_t len, struct frame *out
 enum err frame_begin(struct buffer *out, size_t *out_start)
 {
     static const uint8_t header[FRAME_HEADER_BYTES];
-    size_t start = out->len;
-    enum err err = buffer_append(out, header, sizeof(header));
 
-    if (err == ERR_OK) {
-        *out_start = start;
+    if (buffer_reserve(out, sizeof header) == NULL) {
+        return ERR_TOO_BIG;
     }
-    return err;
+    *out_start = out->len;
+    buffer_append(out, header, sizeof header);
+    return ERR_OK;
 }
 
 enum err frame_end(struct buffer *out, size_t start, size_t raw_len)

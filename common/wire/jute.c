@@ -65,24 +65,34 @@ size_t jute_count(struct jute_in *in, size_t least)
     return in->bad ? 0 : (size_t)count;
 }
 
+/* After the first item that does not fit, nothing more is written. */
+static bool has_room(struct jute_out *out, size_t len)
+{
+    if (out->err == ERR_OK && !buffer_has_room(out->buffer, len)) {
+        out->buffer->err = ERR_TOO_BIG;
+        out->err = ERR_TOO_BIG;
+    }
+    return out->err == ERR_OK;
+}
+
 void jute_put_bool(struct jute_out *out, bool value)
 {
-    if (out->err == ERR_OK) {
-        out->err = buffer_append_u8(out->buffer, value ? 1 : 0);
+    if (has_room(out, 1)) {
+        buffer_append_u8(out->buffer, value ? 1 : 0);
     }
 }
 
 void jute_put_int(struct jute_out *out, int32_t value)
 {
-    if (out->err == ERR_OK) {
-        out->err = buffer_append_be32(out->buffer, (uint32_t)value);
+    if (has_room(out, sizeof value)) {
+        buffer_append_be32(out->buffer, (uint32_t)value);
     }
 }
 
 void jute_put_long(struct jute_out *out, int64_t value)
 {
-    if (out->err == ERR_OK) {
-        out->err = buffer_append_be64(out->buffer, (uint64_t)value);
+    if (has_room(out, sizeof value)) {
+        buffer_append_be64(out->buffer, (uint64_t)value);
     }
 }
 
@@ -92,8 +102,8 @@ void jute_put_bytes(struct jute_out *out, const void *bytes, size_t len)
         out->err = ERR_TOO_BIG;
     }
     jute_put_int(out, (int32_t)len);
-    if (out->err == ERR_OK) {
-        out->err = buffer_append(out->buffer, bytes, len);
+    if (has_room(out, len)) {
+        buffer_append(out->buffer, bytes, len);
     }
 }
 

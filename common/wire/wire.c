@@ -467,20 +467,15 @@ enum err wire_pack(const ProtobufCMessage *message, struct buffer *out)
 enum err wire_frame(const ProtobufCMessage *message, const void *raw, size_t raw_len,
                     struct buffer *out)
 {
-    size_t start = out->len;
-    enum err err = frame_begin(out, &start);
+    size_t start = 0;
 
-    if (err == ERR_OK) {
-        err = wire_pack(message, out);
+    TRY(frame_begin(out, &start));
+    if (wire_pack(message, out) != ERR_OK || !buffer_has_room(out, raw_len)) {
+        out->len = start;
+        return ERR_TOO_BIG;
     }
-    if (err == ERR_OK) {
-        err = buffer_append(out, raw, raw_len);
-    }
-    if (err == ERR_OK) {
-        return frame_end(out, start, raw_len);
-    }
-    out->len = start;
-    return err;
+    buffer_append(out, raw, raw_len);
+    return frame_end(out, start, raw_len);
 }
 
 const char *wire_mirror_health(Wire__MirrorHealth health)

@@ -233,11 +233,8 @@ static void handles_start(struct client *client)
 enum err client_new(uv_loop_t *loop, const struct client_options *options, struct client **out,
                     struct buffer *error)
 {
-    struct client *client = calloc(1, sizeof *client);
+    struct client *client = xcalloc(1, sizeof *client);
 
-    if (client == NULL) {
-        return ERR_MEMORY;
-    }
     client->loop = loop;
     client->replica.level = FEATURE_LEVEL_MAX;
     client->options = *options;
@@ -254,22 +251,17 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
         memcpy(client->session.password, options->resume->password,
                sizeof client->session.password);
     }
-    client->options.program = strdup(options->program);
-    enum err err = client->options.program != NULL ? ERR_OK : ERR_MEMORY;
-    if (err == ERR_OK && options->servers != NULL) {
-        err = servers_parse(options->servers, &client->servers, error);
-    }
-    if (err == ERR_OK && options->relay != NULL) {
-        err = servers_add_relay(&client->servers, options->relay);
-    }
-    if (err == ERR_OK) {
-        err = stream_hub_init(&client->hub, loop);
-        client->hub.iteration_ns = DELIVERY_NS;
-    }
-    if (err != ERR_OK) {
+    client->options.program = xstrdup(options->program);
+    if (options->servers != NULL &&
+        servers_parse(options->servers, &client->servers, error) != ERR_OK) {
         client_free(client);
-        return err;
+        return ERR_INVALID;
     }
+    if (options->relay != NULL) {
+        servers_add_relay(&client->servers, options->relay);
+    }
+    stream_hub_init(&client->hub, loop);
+    client->hub.iteration_ns = DELIVERY_NS;
     client->hub.lookups.kept = options->kept_addresses;
     if (options->promises) {
         servers_spread(&client->servers);

@@ -59,14 +59,12 @@ static void on_read(uv_work_t *work, int status)
 
 static void renew(struct client *client)
 {
-    struct renewal *renewal = calloc(1, sizeof *renewal);
+    struct renewal *renewal = xmalloc(sizeof *renewal);
 
-    if (renewal != NULL) {
-        *renewal = (struct renewal){.work.data = renewal, .client = client};
-        client->renewal.is_reading = true;
-        client->handles++;
-        CHECK(uv_queue_work(client->loop, &renewal->work, read_key, on_read) == 0);
-    }
+    *renewal = (struct renewal){.work.data = renewal, .client = client};
+    client->renewal.is_reading = true;
+    client->handles++;
+    CHECK(uv_queue_work(client->loop, &renewal->work, read_key, on_read) == 0);
 }
 
 /* One refusal proves nothing, because that replica might not have applied a new key yet. */

@@ -94,8 +94,7 @@ static void on_frame(void *arg, const struct frame *frame)
         link->client->calls.piece_ms = uv_now(link->client->loop);
     }
     if (err != ERR_OK) {
-        on_broken(link, STREAM_MALFORMED,
-                  err == ERR_MEMORY ? "out of memory" : "malformed message");
+        on_broken(link, STREAM_MALFORMED, "malformed message");
     }
     if (message == NULL) {
         return;
@@ -164,11 +163,8 @@ struct link *link_open(struct client *client, size_t server)
                                                 .broken = on_broken,
                                                 .closed = on_closed};
     const struct server *to = &client->servers.list[server];
-    struct link *link = calloc(1, sizeof *link);
+    struct link *link = xcalloc(1, sizeof *link);
 
-    if (link == NULL) {
-        return NULL;
-    }
     link->client = client;
     link->stream = (to->kind == SERVER_RELAY ? open_relay : dial)(client, to, &events, link);
     if (link->stream == NULL) {
@@ -196,7 +192,8 @@ void link_send_frame(struct link *link, const struct buffer *frame)
     struct buffer *out = stream_send_begin(link->stream);
 
     if (out != NULL) {
-        stream_send_end(link->stream, buffer_append(out, frame->data, frame->len));
+        buffer_append(out, frame->data, frame->len);
+        stream_send_end(link->stream, ERR_OK);
     }
 }
 

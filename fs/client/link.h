@@ -20,10 +20,10 @@ struct link {
     struct client *client;
 };
 
-/* Starts connecting to the server with this index. Returns NULL if memory runs out. */
+/* Starts connecting to the server with this index. Returns NULL if a relay gets no descriptor or thread. */
 struct link *link_open(struct client *client, size_t server);
 
-/* These two functions queue a frame for the next stream_hub_flush. If memory runs out, the link fails during that
+/* These two functions queue a frame for the next stream_hub_flush. If it is too large, the link fails during that
  * flush. */
 void link_send(struct link *link, const Wire__ToReplica *message);
 void link_send_frame(struct link *link, const struct buffer *frame);

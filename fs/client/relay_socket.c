@@ -14,6 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/base/memory.h"
 #include "common/host/thread.h"
 
 #define COPY_BYTES 16384u
@@ -75,12 +76,10 @@ int relay_socket_open(const char *path)
         socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
         return -1;
     }
-    struct copier *copier = malloc(sizeof *copier + strlen(path) + 1);
-    if (copier != NULL) {
-        copier->socket = ends[1];
-        memcpy(copier->path, path, strlen(path) + 1);
-    }
-    if (copier != NULL && start(copier)) {
+    struct copier *copier = xmalloc(sizeof *copier + strlen(path) + 1);
+    copier->socket = ends[1];
+    memcpy(copier->path, path, strlen(path) + 1);
+    if (start(copier)) {
         return ends[0];
     }
     free(copier);

@@ -24,8 +24,8 @@ void roster_file_choose_shared(struct roster_file *file, const char *servers, co
 {
     if (servers != NULL && key_file != NULL && strncmp(key_file, KEY_DIR, strlen(KEY_DIR)) == 0) {
         buffer_clear(&file->path);
-        (void)buffer_printf(&file->path, SHARED_DIR "/%016" PRIx64,
-                            (uint64_t)XXH3_64bits(servers, strlen(servers)));
+        buffer_printf(&file->path, SHARED_DIR "/%016" PRIx64,
+                      (uint64_t)XXH3_64bits(servers, strlen(servers)));
     }
 }
 
@@ -40,7 +40,7 @@ void roster_file_read(struct roster_file *file, const char *servers, char out[st
         return;
     }
     buffer_clear(&file->text);
-    (void)buffer_printf(&file->text, "%s", text);
+    buffer_printf(&file->text, "%s", text);
     if (strncmp(text, servers, len) == 0 && text[len] == '\n') {
         const char *line = text + len + 1;
         (void)snprintf(out, ROSTER_BYTES, "%.*s", (int)strcspn(line, "\n"), line);
@@ -87,17 +87,17 @@ static void write_if_outdated(struct roster_file *file, uv_loop_t *loop)
         return;
     }
     buffer_clear(&file->text);
+    buffer_printf(&file->text, "%s", newest);
     file->work.data = file;
-    file->is_writing = buffer_printf(&file->text, "%s", newest) == ERR_OK &&
-                       uv_queue_work(loop, &file->work, write_file, on_written) == 0;
+    file->is_writing = uv_queue_work(loop, &file->work, write_file, on_written) == 0;
 }
 
 void roster_file_keep(struct roster_file *file, uv_loop_t *loop, const char *servers,
                       const char *roster)
 {
     buffer_clear(&file->newest);
-    if (file->path.len != 0 &&
-        buffer_printf(&file->newest, "%s\n%s\n", servers, roster) == ERR_OK) {
+    if (file->path.len != 0) {
+        buffer_printf(&file->newest, "%s\n%s\n", servers, roster);
         write_if_outdated(file, loop);
     }
 }

@@ -25,30 +25,27 @@
 static bool parse(struct server *server, struct buffer *error)
 {
     if (server->address[0] == '\0') {
-        (void)buffer_printf(error, "an address in the list of servers is empty");
+        buffer_printf(error, "an address in the list of servers is empty");
     } else if (parse_address(server->address, DEFAULT_PORT, server->host, sizeof server->host,
                              &server->port) != ERR_OK) {
-        (void)buffer_printf(error, "'%s' is not an address (HOST, HOST:PORT or unix:/PATH)",
-                            server->address);
+        buffer_printf(error, "'%s' is not an address (HOST, HOST:PORT or unix:/PATH)",
+                      server->address);
     } else if (server->host[0] == '/' &&
                strlen(server->host) >= sizeof((struct sockaddr_un *)NULL)->sun_path) {
         /* libuv would silently truncate the path and connect to another socket. */
-        (void)buffer_printf(error, "the path of the socket '%s' is too long", server->host);
+        buffer_printf(error, "the path of the socket '%s' is too long", server->host);
     } else {
         return true;
     }
     return false;
 }
 
-/* Fails with ERR_MEMORY, or with ERR_INVALID and a message in `error` if the address is malformed. */
+/* Fails with ERR_INVALID and a message in `error` if the address is malformed. */
 static enum err make_server(const char *address, size_t len, struct buffer *error,
                             struct server *out)
 {
-    struct server server = {.address = strndup(address, len)};
+    struct server server = {.address = xstrndup(address, len)};
 
-    if (server.address == NULL) {
-        return ERR_MEMORY;
-    }
     if (!parse(&server, error)) {
         free(server.address);
         return ERR_INVALID;
@@ -78,20 +75,15 @@ enum err servers_parse(const char *text, struct servers *out, struct buffer *err
         }
         text += len + 1;
     }
-    (void)buffer_printf(error, "more than %u servers", SERVERS_NAMED_MAX);
+    buffer_printf(error, "more than %u servers", SERVERS_NAMED_MAX);
     servers_done(out);
     return ERR_INVALID;
 }
 
-enum err servers_add_relay(struct servers *servers, const char *path)
+void servers_add_relay(struct servers *servers, const char *path)
 {
-    char *address = strdup(path);
-
-    if (address == NULL) {
-        return ERR_MEMORY;
-    }
-    servers->list[servers->count++] = (struct server){.address = address, .kind = SERVER_RELAY};
-    return ERR_OK;
+    servers->list[servers->count++] =
+        (struct server){.address = xstrdup(path), .kind = SERVER_RELAY};
 }
 
 void servers_done(struct servers *servers)
@@ -331,7 +323,7 @@ void servers_explain(const struct servers *servers, struct buffer *out)
     for (size_t i = 0; i < servers->count; i++) {
         const struct server *server = &servers->list[i];
         const char *reason = server->health[0] != '\0' ? server->health : server->reason;
-        (void)buffer_printf(out, "%s%s: %s", i > 0 ? "; " : "", server->address,
-                            reason[0] != '\0' ? reason : "no answer");
+        buffer_printf(out, "%s%s: %s", i > 0 ? "; " : "", server->address,
+                      reason[0] != '\0' ? reason : "no answer");
     }
 }

@@ -49,10 +49,10 @@ struct servers {
     size_t last_other; /* the server that ended the last round */
 };
 
-/* Parses "unix:/path,host:port,...". Fails with ERR_MEMORY, or with ERR_INVALID and a message in `error`. */
+/* Parses "unix:/path,host:port,...". Fails with ERR_INVALID and a message in `error`. */
 enum err servers_parse(const char *text, struct servers *out, struct buffer *error);
-/* Appends a relay file to a parsed or empty list. Fails with ERR_MEMORY. */
-enum err servers_add_relay(struct servers *servers, const char *path);
+/* Appends a relay file to a parsed or empty list. */
+void servers_add_relay(struct servers *servers, const char *path);
 void servers_done(struct servers *servers);
 
 /* Moves the servers on this host to the front and keeps their order. Shuffles the remaining servers, so that clients

@@ -60,17 +60,17 @@ enum err watch_text_change(const Wire__Change *change, const char *root, struct 
         path = path.len > 0 ? path : to;
         to.len = 0;
     }
-    bool is_written =
-        buffer_printf(out, "%llu %s ", (unsigned long long)change->zxid, event) == ERR_OK &&
-        text_escape(out, path.data, path.len, true /* blanks_too */) == ERR_OK &&
-        buffer_printf(out, " %u%s", change->version, to.len > 0 ? " " : "") == ERR_OK &&
-        text_escape(out, to.data, to.len, true /* blanks_too */) == ERR_OK &&
-        buffer_append(out, "\n", 1) == ERR_OK;
-    return is_written ? ERR_OK : ERR_MEMORY;
+    buffer_printf(out, "%llu %s ", (unsigned long long)change->zxid, event);
+    text_escape(out, path.data, path.len, true /* blanks_too */);
+    buffer_printf(out, " %u%s", change->version, to.len > 0 ? " " : "");
+    text_escape(out, to.data, to.len, true /* blanks_too */);
+    buffer_append(out, "\n", 1);
+    return out->err;
 }
 
 enum err watch_text_gap(uint64_t from, uint64_t to, struct buffer *out)
 {
-    return buffer_printf(out, "%llu gap %llu-%llu\n", (unsigned long long)to,
-                         (unsigned long long)from, (unsigned long long)to);
+    buffer_printf(out, "%llu gap %llu-%llu\n", (unsigned long long)to, (unsigned long long)from,
+                  (unsigned long long)to);
+    return out->err;
 }
