@@ -13,7 +13,6 @@
 #include <elf.h>
 #include <errno.h>
 #include <limits.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/socket.h>
@@ -21,6 +20,8 @@
 #include <sys/uio.h>
 #include <sys/xattr.h>
 #include <unistd.h>
+
+#include "common/host/proc.h"
 
 #define CALL_BYTES_MAX 0x7ffff000u /* Linux moves no more in one call (write(2)) */
 #define UNKNOWN_FD     UINT64_MAX
@@ -332,16 +333,15 @@ static bool unix_streams_have_own_name(void)
 /* Only on a stream socket do the further bytes belong to the same call. The link comes first, because a file in a mount could block. */
 static enum cut judge_socket(pid_t tid, uint64_t fd)
 {
-    char path[48];
     char name[32] = "";
     if (fd == UNKNOWN_FD) {
         return CUT_FOR_GOOD;
     }
-    (void)snprintf(path, sizeof path, "/proc/%d/fd/%d", (int)tid, (int)fd);
-    if (readlink(path, name, 1) != 1 || name[0] != 's') {
+    const struct proc_path path = proc_path(tid, "fd/%d", (int)fd);
+    if (readlink(path.text, name, 1) != 1 || name[0] != 's') {
         return CUT_NONE;
     }
-    (void)getxattr(path, "system.sockprotoname", name, sizeof name - 1);
+    (void)getxattr(path.text, "system.sockprotoname", name, sizeof name - 1);
     if (strstr(name, "TCP") != NULL || strcmp(name, "UNIX-STREAM") == 0) {
         return CUT_MENDABLE;
     }

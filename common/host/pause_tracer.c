@@ -18,7 +18,6 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdint.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
@@ -29,10 +28,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/base/disk_read.h"
 #include "common/host/children.h"
 #include "common/host/coreutils.h"
 #include "common/host/pause_rest.h"
+#include "common/host/proc.h"
 
 #define NAME      "quorumfs-pause"
 #define SOCKET_FD 0
@@ -77,36 +76,31 @@ const struct pause_row *pause_rows_find(const struct pause_rows *rows, pid_t pid
 static const char *read_file(pid_t tid, const char *file)
 {
     static char text[STATUS_BYTES];
-    char path[48];
-    (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)tid, file);
-    (void)disk_read_text(path, text, sizeof text);
+    (void)proc_read(tid, file, text, sizeof text);
     return text;
 }
 
 static bool has_exited(pid_t tid)
 {
-    const char *status = read_file(tid, "status");
-    return strstr(status, "\nState:\tZ") != NULL || strstr(status, "\nState:\tX") != NULL ||
-           (getpgid(tid) < 0 && errno == ESRCH);
+    char state = proc_state(read_file(tid, "status"));
+    return state == 'Z' || state == 'X' || (getpgid(tid) < 0 && errno == ESRCH);
 }
 
-/* `key` begins a line of the status. Returns 0 if the process is gone. */
+/* `key` names a line of the status. Returns 0 if the process is gone. */
 static pid_t read_pid(pid_t pid, const char *key)
 {
-    const char *line = strstr(read_file(pid, "status"), key);
-    return line != NULL ? (pid_t)strtoul(line + strlen(key), NULL, 10) : 0;
+    return (pid_t)proc_number(read_file(pid, "status"), key, 10);
 }
 
 static pid_t parent_of(pid_t pid)
 {
-    return read_pid(pid, "\nPPid:");
+    return read_pid(pid, "PPid");
 }
 
 static bool is_in_inner_namespace(pid_t pid)
 {
-    const char *line = strstr(read_file(pid, "status"), "\nNSpid:\t");
-    const char *ids = line != NULL ? line + strlen("\nNSpid:\t") : "";
-    return ids[strspn(ids, "0123456789")] == '\t';
+    const char *ids = proc_field(read_file(pid, "status"), "NSpid");
+    return ids != NULL && ids[strspn(ids, "0123456789")] == '\t';
 }
 
 /* The first argument of a script with that name is its interpreter. */
@@ -115,10 +109,8 @@ static bool is_timeout(pid_t pid)
     if (strcmp(read_file(pid, "comm"), "timeout\n") != 0) {
         return false;
     }
-    char path[32];
     char line[1024];
-    (void)snprintf(path, sizeof path, "/proc/%d/cmdline", (int)pid);
-    ssize_t len = disk_read_text(path, line, sizeof line);
+    ssize_t len = proc_read(pid, "cmdline", line, sizeof line);
     const char *program = line + coreutils_prefix_len(line, (size_t)MAX(len, 0));
     const char *slash = strrchr(program, '/');
     return strcmp(slash != NULL ? slash + 1 : program, "timeout") == 0;
@@ -127,7 +119,7 @@ static bool is_timeout(pid_t pid)
 static bool is_held(void *arg, pid_t pid)
 {
     (void)arg;
-    return strcmp(read_file(read_pid(pid, "\nTracerPid:"), "comm"), NAME "\n") == 0;
+    return strcmp(read_file(read_pid(pid, "TracerPid"), "comm"), NAME "\n") == 0;
 }
 
 bool pause_is_timeout_of_paused(pid_t pid)
@@ -135,35 +127,12 @@ bool pause_is_timeout_of_paused(pid_t pid)
     return children_find(pid, is_held, NULL) > 0 && is_timeout(pid);
 }
 
-static uint64_t signal_set(const char *status, const char *key)
-{
-    const char *line = strstr(status, key);
-    return line != NULL ? strtoull(line + strlen(key), NULL, 16) : 0;
-}
-
 /* The kernel drops such a signal at once, unless its receiver is traced. */
 static uint64_t find_ignored(const char *status)
 {
     const uint64_t by_default =
         BIT_OF(SIGCHLD) | BIT_OF(SIGCONT) | BIT_OF(SIGURG) | BIT_OF(SIGWINCH);
-    return signal_set(status, "\nSigIgn:") | (by_default & ~signal_set(status, "\nSigCgt:"));
-}
-
-static DIR *open_threads(pid_t pid)
-{
-    char path[32];
-    (void)snprintf(path, sizeof path, "/proc/%d/task", (int)pid);
-    return opendir(path);
-}
-
-/* Returns 0 after the last thread. */
-static pid_t next_thread(DIR *threads)
-{
-    const struct dirent *entry = readdir(threads);
-    while (entry != NULL && entry->d_name[0] == '.') {
-        entry = readdir(threads);
-    }
-    return entry != NULL ? (pid_t)strtoul(entry->d_name, NULL, 10) : 0;
+    return proc_number(status, "SigIgn", 16) | (by_default & ~proc_number(status, "SigCgt", 16));
 }
 
 /* ---- signals to end ---- */
@@ -225,7 +194,7 @@ static bool is_signalled(const struct pause_rows *rows, struct pause_row *row)
 {
     static const int ends[] = {SIGTERM, SIGINT, SIGQUIT};
     const char *status = read_file(row->pid, "status");
-    uint64_t pending = signal_set(status, "\nShdPnd:") | signal_set(status, "\nSigPnd:");
+    uint64_t pending = proc_number(status, "ShdPnd", 16) | proc_number(status, "SigPnd", 16);
     pending &= ~find_ignored(status) & ~(uint64_t)row->inner_signals;
     for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++) {
         if ((pending & BIT_OF(ends[i])) == 0) {
@@ -330,13 +299,13 @@ static enum pause_state seize(pid_t tid)
 /* One pass over the threads. Sets *out_has_gained if one of them was still running, and so may have started another. */
 static enum pause_state hold_threads(struct tracer *tracer, pid_t pid, bool *out_has_gained)
 {
-    DIR *threads = open_threads(pid);
+    DIR *threads = proc_open_dir(pid, "task");
     enum pause_state state = PAUSE_HOLDS;
     *out_has_gained = false;
     if (threads == NULL) {
         return has_exited(pid) ? PAUSE_HOLDS : PAUSE_REFUSED;
     }
-    for (pid_t tid = 0; state == PAUSE_HOLDS && (tid = next_thread(threads)) != 0;) {
+    for (pid_t tid = 0; state == PAUSE_HOLDS && (tid = proc_next_id(threads)) != 0;) {
         if (!interrupt(tid) && !has_exited(tid)) {
             forget_rest(tracer, tid); /* It was of an earlier thread with this id. */
             state = seize(tid);
@@ -407,12 +376,12 @@ static bool release_thread(struct tracer *tracer, pid_t tid)
 /* Returns false if a thread is still traced. */
 static bool release(struct tracer *tracer, pid_t pid)
 {
-    DIR *threads = open_threads(pid);
+    DIR *threads = proc_open_dir(pid, "task");
     bool is_free = true;
     if (threads == NULL) {
         return release_thread(tracer, pid);
     }
-    for (pid_t tid = 0; (tid = next_thread(threads)) != 0;) {
+    for (pid_t tid = 0; (tid = proc_next_id(threads)) != 0;) {
         is_free = release_thread(tracer, tid) && is_free;
     }
     (void)closedir(threads);

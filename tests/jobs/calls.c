@@ -14,7 +14,6 @@
 #include "common/base/check.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/offload.h"
-#include "fs/mount/base/probe.h"
 #include "fs/mount/base/process_files.h"
 #include "fs/mount/jobs/stop_notice.h"
 
@@ -288,7 +287,7 @@ bool process_owners_are_forgotten(void)
     return world.forgets_owners;
 }
 
-bool probe_is_proc_ours(void)
+WRAP(proc_is_ours, bool, void)
 {
     return true;
 }

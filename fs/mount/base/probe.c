@@ -8,9 +8,10 @@
 #include <fcntl.h>
 #include <linux/fuse.h>
 #include <pthread.h>
-#include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+
+#include "common/host/proc.h"
 
 static struct {
     pthread_once_t once;
@@ -45,14 +46,6 @@ bool probe_has_openat2(void)
     return has.openat2;
 }
 
-bool probe_is_proc_ours(void)
-{
-    char text[32];
-    ssize_t len = readlink("/proc/self", text, sizeof text - 1);
-    text[len > 0 ? len : 0] = '\0';
-    return strtoul(text, NULL, 10) == (unsigned long)getpid();
-}
-
 static enum err refuse(const char *missing, struct buffer *error)
 {
     (void)buffer_printf(error,
@@ -78,7 +71,7 @@ enum err probe_check_calls(struct buffer *error)
     if (!has.statx) {
         return refuse("statx(2)", error);
     }
-    if (!has.pidfds && !probe_is_proc_ours()) {
+    if (!has.pidfds && !proc_is_ours()) {
         return refuse_without_proc("pidfd_open(2)", error);
     }
     if (!has.openat2 && access("/proc/self/fdinfo", F_OK) != 0) {

@@ -14,9 +14,6 @@
 bool probe_has_pidfds(void);  /* pidfd_open(2): Linux 5.3, but not RHEL 8 */
 bool probe_has_openat2(void); /* Linux 5.6, and RHEL 8 */
 
-/* True if /proc belongs to this process's pid namespace. */
-bool probe_is_proc_ours(void);
-
 /* These fail with ERR_INVALID if a mount could not keep its promises. A sentence in `error` then names what is missing.
  * `init_flags` are those of the kernel's INIT request. */
 enum err probe_check_calls(struct buffer *error);

@@ -7,6 +7,8 @@
 #include <dirent.h>
 #include <unistd.h>
 
+#include "common/host/proc.h"
+
 static int compare_rows(const void *a, const void *b)
 {
     const struct census_row *left = a;
@@ -49,9 +51,8 @@ bool census_take(struct census *census)
     if (proc == NULL) {
         return false;
     }
-    for (const struct dirent *entry = NULL; err == ERR_OK && (entry = readdir(proc)) != NULL;) {
-        pid_t pid = (pid_t)strtoul(entry->d_name, NULL, 10);
-        pid_t group = pid != 0 ? getpgid(pid) : 0;
+    for (pid_t pid = 0; err == ERR_OK && (pid = proc_next_id(proc)) != 0;) {
+        pid_t group = getpgid(pid);
         pid_t session = group > 0 ? getsid(pid) : -1;
         if (session >= 0) {
             err = ARRAY_APPEND(census, (struct census_row){session, group, pid});

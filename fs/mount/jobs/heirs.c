@@ -5,11 +5,10 @@
  */
 #include "fs/mount/jobs/heirs.h"
 
-#include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "common/base/plant.h"
+#include "common/host/proc.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/mount.h"
 #include "fs/mount/base/process_files.h"
@@ -68,10 +67,8 @@ static bool explains_descriptor(void *arg, const struct handover_file *record)
 static bool may_belong_to(pid_t pid, struct job_user locker)
 {
     char status[1024];
-    char real_uid[32];
-    (void)snprintf(real_uid, sizeof real_uid, "\nUid:\t%u\t", (unsigned)locker.uid);
     return locker.uid == 0 || (process_read_file(pid, "status", status, sizeof status) &&
-                               strstr(status, real_uid) != NULL);
+                               proc_has_real_uid(status, locker.uid));
 }
 
 static bool is_heir(struct heirs *heirs, const struct orphan *orphan, const struct job_file *file,

@@ -7,13 +7,12 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <stdlib.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/plant.h"
-#include "fs/mount/base/probe.h"
+#include "common/host/proc.h"
 #include "fs/mount/base/process.h"
 
 /* Bounds the walk to the eldest member. Any member will do, so this only saves searches. */
@@ -35,10 +34,9 @@ static enum job_state search(DIR *proc, pid_t group, pid_t *out_member)
 {
     bool has_zombie = false;
     bool shows_all = false; /* With hidepid, /proc lacks process 1 and those of other users. */
-    for (const struct dirent *entry = readdir(proc); entry != NULL; entry = readdir(proc)) {
-        pid_t pid = (pid_t)strtoul(entry->d_name, NULL, 10);
+    for (pid_t pid = 0; (pid = proc_next_id(proc)) != 0;) {
         shows_all = shows_all || pid == 1;
-        if (pid == 0 || getpgid(pid) != group) {
+        if (getpgid(pid) != group) {
             continue;
         }
         if (!process_has_ended(pid)) {
@@ -58,7 +56,7 @@ enum job_state job_find_member(pid_t group, pid_t *out_member)
         return JOB_RUNS;
     }
     enum job_state state = JOB_RUNS;
-    DIR *proc = !job_is_empty(group) && probe_is_proc_ours() ? opendir("/proc") : NULL;
+    DIR *proc = !job_is_empty(group) && proc_is_ours() ? opendir("/proc") : NULL;
     if (proc != NULL) {
         state = search(proc, group, out_member);
         (void)closedir(proc);

@@ -12,7 +12,6 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
@@ -21,6 +20,8 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "common/host/mounted.h"
+#include "common/host/proc.h"
 #include "fs/mount/base/process.h"
 
 #define WRITE_MS 10u /* lets a line come before the output of a trap */
@@ -35,26 +36,25 @@ enum mount_kind {
     MOUNT_OTHER,
 };
 
-/* A line of mountinfo is `ID ... - TYPE SOURCE OPTIONS` (proc(5)). */
-static enum mount_kind kind_of_mount(pid_t pid, unsigned long id)
+struct mount_search {
+    uint64_t id;
+    enum mount_kind kind;
+};
+
+static bool take_kind(void *arg, const struct mounted *mounted)
 {
-    char path[40];
-    char *line = NULL;
-    size_t bytes = 0;
-    enum mount_kind kind = MOUNT_UNKNOWN;
-    (void)snprintf(path, sizeof path, "/proc/%d/mountinfo", (int)pid);
-    FILE *mounts = fopen(path, "re");
-    if (mounts == NULL) {
-        return kind;
+    struct mount_search *search = arg;
+    if (mounted->id == search->id) {
+        search->kind = mounted->is_ours ? MOUNT_OURS : MOUNT_OTHER;
     }
-    while (kind == MOUNT_UNKNOWN && getline(&line, &bytes, mounts) > 0) {
-        if (strtoul(line, NULL, 10) == id) {
-            kind = strstr(line, " - fuse.quorumfs ") != NULL ? MOUNT_OURS : MOUNT_OTHER;
-        }
-    }
-    free(line);
-    (void)fclose(mounts);
-    return kind;
+    return search->kind != MOUNT_UNKNOWN;
+}
+
+static enum mount_kind kind_of_mount(pid_t pid, uint64_t id)
+{
+    struct mount_search search = {.id = id, .kind = MOUNT_UNKNOWN};
+    (void)mounted_each(pid, take_kind, &search);
+    return search.kind;
 }
 
 /* True unless the descriptor `fd` of `owner` may be a file in a quorumfs mount. A line there would wait for the replicas, or
@@ -64,20 +64,18 @@ static bool is_outside_quorumfs(pid_t owner, int fd, pid_t job)
     char path[48];
     char info[256];
     struct statx file;
-    (void)snprintf(path, sizeof path, "/proc/%d/fd/%d", (int)owner, fd);
-    if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_TYPE, &file) != 0) {
+    if (statx(AT_FDCWD, proc_path(owner, "fd/%d", fd).text, AT_STATX_DONT_SYNC, STATX_TYPE,
+              &file) != 0) {
         return false;
     }
     if (S_ISFIFO(file.stx_mode) || S_ISSOCK(file.stx_mode) || S_ISCHR(file.stx_mode)) {
         return true;
     }
     (void)snprintf(path, sizeof path, "fdinfo/%d", fd);
-    const char *field =
-        process_read_file(owner, path, info, sizeof info) ? strstr(info, "\nmnt_id:") : NULL;
-    if (field == NULL) {
+    if (!process_read_file(owner, path, info, sizeof info) || proc_field(info, "mnt_id") == NULL) {
         return false;
     }
-    unsigned long id = strtoul(field + strlen("\nmnt_id:"), NULL, 10);
+    uint64_t id = proc_number(info, "mnt_id", 10);
     enum mount_kind kind = kind_of_mount(job, id);
     return (kind != MOUNT_UNKNOWN ? kind : kind_of_mount(getpid(), id)) == MOUNT_OTHER;
 }
@@ -87,16 +85,12 @@ static bool is_outside_quorumfs(pid_t owner, int fd, pid_t job)
 static bool choose_user(pid_t pid, struct job_user locker, struct job_user *out)
 {
     char status[1024];
-    if (!process_read_file(pid, "status", status, sizeof status)) {
+    if (!process_read_file(pid, "status", status, sizeof status) ||
+        proc_field(status, "Gid") == NULL) {
         return false;
     }
-    const char *uid = strstr(status, "\nUid:");
-    const char *gid = strstr(status, "\nGid:");
-    if (uid == NULL || gid == NULL) {
-        return false;
-    }
-    out->uid = (uid_t)strtoul(uid + strlen("\nUid:"), NULL, 10);
-    out->gid = (gid_t)strtoul(gid + strlen("\nGid:"), NULL, 10);
+    out->uid = (uid_t)proc_number(status, "Uid", 10);
+    out->gid = (gid_t)proc_number(status, "Gid", 10);
     if (out->uid == 0) {
         *out = locker;
     }

@@ -11,13 +11,13 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdio.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "common/host/proc.h"
 #include "fs/mount/base/timer.h"
 
 #define START_MS 5000 /* a new child must have set its timer by then */
@@ -106,12 +106,11 @@ bool watchdog_has_fired(const struct watchdog *watchdog)
 /* The owner belongs to the open file, so dup(2) would not do. Returns -1 on failure. */
 static int take_read_end(struct watchdog *watchdog)
 {
-    char path[32];
     if (watchdog->spares.count > 0) {
         return watchdog->spares.items[--watchdog->spares.count];
     }
-    (void)snprintf(path, sizeof path, "/proc/self/fd/%d", watchdog->source);
-    return open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    return open(proc_path(PROC_SELF, "fd/%d", watchdog->source).text,
+                O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 }
 
 bool watchdog_tie(struct watchdog *watchdog, struct watchdog_tie *tie, pid_t target)

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "common/base/disk.h"
+#include "common/host/proc.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/life/supervisor.h"
 
@@ -62,22 +63,21 @@ static void describe(pid_t pid, char *text, size_t text_bytes)
 /* False for a process in a container, whose paths name other files. */
 static bool shares_paths(pid_t pid)
 {
-    char path[32];
     char own[64] = "";
-    (void)snprintf(path, sizeof path, "/proc/%d/ns/mnt", (int)pid);
-    return readlink("/proc/self/ns/mnt", own, sizeof own - 1) > 0 && links_to(AT_FDCWD, path, own);
+    return readlink("/proc/self/ns/mnt", own, sizeof own - 1) > 0 &&
+           links_to(AT_FDCWD, proc_path(pid, "ns/mnt").text, own);
 }
 
 /* A supervisor loads a new program only from the path that started it. Returns true, and prints the remedy, if no file is
  * there. */
 static bool reports_removed(pid_t pid)
 {
-    char exe[32];
     char program[PATH_MAX] = "";
     char command[1024];
-    (void)snprintf(exe, sizeof exe, "/proc/%d/exe", (int)pid);
-    char *deleted =
-        readlink(exe, program, sizeof program - 1) > 0 ? strstr(program, SUPERVISOR_DELETED) : NULL;
+    const struct proc_path exe = proc_path(pid, "exe");
+    char *deleted = readlink(exe.text, program, sizeof program - 1) > 0
+                        ? strstr(program, SUPERVISOR_DELETED)
+                        : NULL;
     if (deleted == NULL || !shares_paths(pid)) {
         return false;
     }
@@ -95,9 +95,7 @@ static bool reports_removed(pid_t pid)
 
 static bool reload(pid_t pid)
 {
-    char path[32];
-    (void)snprintf(path, sizeof path, "/proc/%d/fd", (int)pid);
-    bool lacks_device = disk_for_each(path, is_fuse_device, NULL) == 0;
+    bool lacks_device = disk_for_each(proc_path(pid, "fd").text, is_fuse_device, NULL) == 0;
     if (kill(pid, SIGHUP) != 0) {
         (void)fprintf(stderr, "quorumfs: cannot signal process %d: %s\n", (int)pid,
                       strerror(errno));

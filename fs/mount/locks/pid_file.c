@@ -8,6 +8,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/host/proc.h"
+
 #define PID_MAX (1 << 22) /* PID_MAX_LIMIT of Linux */
 
 /* The groups come before the pids, and a user can have a thousand of them. */
@@ -37,8 +39,8 @@ enum answer pid_file_is_of(pid_t tid, pid_t number)
         return process_explain_error(tid, errno);
     }
     /* The line has one pid for each namespace, the innermost last. A kernel without pid namespaces leaves it out. */
-    const char *line = strstr(status, "\nNStgid:");
-    const char *last = line != NULL ? memrchr(line, '\t', strcspn(line + 1, "\n")) : NULL;
+    const char *ids = proc_field(status, "NStgid");
+    const char *last = ids != NULL ? memrchr(ids - 1, '\t', strcspn(ids - 1, "\n")) : NULL;
     pid_t own = last != NULL ? pid_file_parse(last, strcspn(last, "\n")) : process_tgid(tid);
     return answer_of(number == own);
 }
