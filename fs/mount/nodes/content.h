@@ -24,6 +24,8 @@ struct content {
 /* Returns a new content with one reference, or NULL if memory runs out. If `data` is NULL, the caller must fill in the
  * bytes. */
 struct content *content_new(const void *data, size_t len, uint64_t mzxid);
+/* Returns a new content with one reference. Takes over the memory of `bytes`, which must not be empty. */
+struct content *content_take_over(struct buffer bytes, uint64_t mzxid);
 struct content *content_ref(struct content *content);
 void content_unref(struct content *content); /* `content` may be NULL */
 
