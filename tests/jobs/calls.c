@@ -252,13 +252,13 @@ bool process_read_file(pid_t tid, const char *file, char *text, size_t text_byte
            snprintf(text, text_bytes, "\nState:\t%c", proc->is_halted ? 'T' : 'S') > 0;
 }
 
-enum answer process_descends_from(pid_t tgid, pid_t ancestor)
+bool process_list_files(pid_t tgid, dev_t device, struct file_list *out)
 {
-    const struct proc *proc = look_at(tgid);
-    while (proc != NULL && proc->pid != ancestor) {
-        proc = kernel_find(proc->parent);
-    }
-    return answer_of(proc != NULL);
+    enum answer answer = read_stat(tgid);
+    (void)device;
+    out->st_inos[0] = LOCK_ST_INO;
+    out->count = answer == ANSWER_YES && world.procs[tgid].has_file ? 1 : 0;
+    return answer != ANSWER_UNKNOWN;
 }
 
 enum answer process_has_descriptors(pid_t tgid, struct descriptor_filter filter, size_t count)

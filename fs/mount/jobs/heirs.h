@@ -15,25 +15,21 @@
 #include "fs/mount/jobs/census.h"
 #include "fs/mount/jobs/job_groups.h"
 
-struct orphan {
-    pid_t pid;
-    uint64_t started_by_ms; /* no earlier than its start (CLOCK_BOOTTIME) */
+/* A family whose heirs are sought. */
+struct estate {
+    struct job_group *root;
+    struct job_file file;
 };
 
-/* Serves one search. Set the first two fields, and zero the rest. */
-struct heirs {
-    const struct census *census;
-    int handover_fd;
-    bool has_orphans;
-    bool is_unsure;               /* /proc has not answered */
-    ARRAY(struct orphan) orphans; /* the processes that may have lost their parent */
+NAMED_ARRAY(estates, struct estate);
+
+struct heirs_result {
+    bool has_gained;
+    bool
+        may_be_missing; /* /proc has not answered, or a process may have been orphaned since the census */
 };
 
-/* Makes the heirs of `file` members below `root`. Returns true if there was a new one. */
-bool heirs_adopt(struct heirs *heirs, struct job_groups *groups, struct job_group *root,
-                 const struct job_file *file);
-
-/* Call after the last heirs_adopt. True if /proc has not answered, or if a process has been orphaned since the census. */
-bool heirs_may_be_missing(const struct heirs *heirs);
-
-void heirs_done(struct heirs *heirs);
+/* Makes the heirs of each estate members below its root. All files must be on one device, and `handover_fd` is as in the job
+ * table. Each process of the census is examined once, however many estates and open files there are. */
+struct heirs_result heirs_adopt(const struct estates *estates, const struct census *census,
+                                int handover_fd, struct job_groups *groups);

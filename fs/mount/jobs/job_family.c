@@ -54,26 +54,44 @@ static bool adopt_session(const struct census *census, struct job_groups *groups
     return has_gained;
 }
 
+static bool search_member(const struct census *census, struct job_groups *groups,
+                          struct job_group *member)
+{
+    bool has_gained = false;
+    if (!member->is_process || !job_group_is_strict(member)) {
+        return false;
+    }
+    if (member->life < GROUP_ENDED &&
+        PLANT(PAUSE_MISSES_NEW_PROCESS, member->plan.phase == STOP_RUNS, true)) {
+        has_gained |= adopt_children(groups, member);
+    }
+    if (member->life < GROUP_ENDED && getsid(member->id) == member->id) {
+        member->session = member->id;
+    }
+    if (member->session == member->id) {
+        has_gained |= adopt_session(census, groups, member);
+    }
+    return has_gained;
+}
+
 /* New members join the end of the list, so one pass follows all generations. */
 bool job_family_search(const struct census *census, struct job_groups *groups)
 {
     bool has_gained = false;
     for (struct job_group *member = groups->first; member != NULL; member = member->next) {
-        if (!member->is_process || !job_group_is_strict(member)) {
-            continue;
-        }
-        if (member->life < GROUP_ENDED &&
-            PLANT(PAUSE_MISSES_NEW_PROCESS, member->plan.phase == STOP_RUNS, true)) {
-            has_gained |= adopt_children(groups, member);
-        }
-        if (member->life < GROUP_ENDED && getsid(member->id) == member->id) {
-            member->session = member->id;
-        }
-        if (member->session == member->id) {
-            has_gained |= adopt_session(census, groups, member);
-        }
+        has_gained |= search_member(census, groups, member);
     }
     return has_gained;
+}
+
+void job_family_begin(struct job_groups *groups, struct job_group *root)
+{
+    const struct census none = {0};
+    const struct job_group *last = groups->first->previous;
+    (void)search_member(&none, groups, root);
+    for (struct job_group *member = last->next; member != NULL; member = member->next) {
+        (void)search_member(&none, groups, member);
+    }
 }
 
 pid_t job_family_eldest(const struct job_groups *groups, const struct job_group *top)

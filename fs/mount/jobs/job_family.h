@@ -24,6 +24,9 @@
 /* Adds the members of the first two kinds to all families. Returns true if one has gained a process. */
 bool job_family_search(const struct census *census, struct job_groups *groups);
 
+/* Adds the descendants of a root that has just got a lock. Does not look at other families. */
+void job_family_begin(struct job_groups *groups, struct job_group *root);
+
 /* Makes the process a member below `parent`, unless it has ended or is below another already. Returns true if it has become one. */
 bool job_family_adopt(struct job_groups *groups, struct job_group *parent, pid_t pid);
 
