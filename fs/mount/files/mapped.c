@@ -4,16 +4,21 @@
  *
  * Invariant: inode->mapped exists while an open file can be mapped for writing. It holds a copy of every page that the
  * kernel has read. A written-back page is compared with its copy, and only the changed bytes are published. Pages that
- * the kernel cached before inode->mapped existed have no copy, so they are invalidated. If inode->mapped cannot be
- * allocated, whole pages are published.
+ * the kernel cached before inode->mapped existed have no copy, so they are invalidated. If a copy cannot be
+ * allocated, the whole page is published.
  */
 #include "fs/mount/files/mapped.h"
 
 #include <stdlib.h>
 
-#include "fs/mount/files/handle.h"
+#include <utlist.h>
+
+#include "common/base/memory.h"
 
 struct mapped {
+    struct inode *inode;
+    struct mapped *previous; /* in mount->mapped */
+    struct mapped *next;
     struct pages pages;
     bool written; /* a page was written back since the last publish */
 };
@@ -21,7 +26,9 @@ struct mapped {
 void mapped_open(struct mount *mount, struct inode *inode)
 {
     if (inode->mapped == NULL) {
-        inode->mapped = calloc(1, sizeof *inode->mapped);
+        inode->mapped = xcalloc(1, sizeof *inode->mapped);
+        inode->mapped->inode = inode;
+        DL_APPEND2(mount->mapped, inode->mapped, previous, next);
         if (inode->pages) {
             kinodes_invalidate_pages(mount, inode, NULL);
         }
@@ -29,10 +36,11 @@ void mapped_open(struct mount *mount, struct inode *inode)
     inode->mappable_handles++;
 }
 
-void mapped_close(struct inode *inode)
+void mapped_close(struct mount *mount, struct inode *inode)
 {
     struct mapped *mapped = inode->mapped;
-    if (--inode->mappable_handles == 0 && mapped != NULL) {
+    if (--inode->mappable_handles == 0) {
+        DL_DELETE2(mount->mapped, mapped, previous, next);
         pages_done(&mapped->pages);
         free(mapped);
         inode->mapped = NULL;
@@ -95,7 +103,7 @@ bool mapped_write_back_of(struct mount *mount, struct inode *inode)
 
 void mapped_write_back(struct mount *mount)
 {
-    for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
-        (void)mapped_write_back_of(mount, handle->inode);
+    for (struct mapped *mapped = mount->mapped; mapped != NULL; mapped = mapped->next) {
+        (void)mapped_forget(mount, mapped->inode);
     }
 }

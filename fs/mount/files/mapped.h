@@ -10,7 +10,7 @@
 
 /* Call at the open and the close of a handle that can be mapped for writing. */
 void mapped_open(struct mount *mount, struct inode *inode);
-void mapped_close(struct inode *inode);
+void mapped_close(struct mount *mount, struct inode *inode);
 
 /* Records the reply to a READ that fills the page cache. The kernel requested `size` bytes and gets `len` bytes. */
 void mapped_note_read(struct inode *inode, uint64_t offset, const void *bytes, size_t len,

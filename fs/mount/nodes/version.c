@@ -18,6 +18,8 @@
 
 #include <string.h>
 
+#include <utlist.h>
+
 #include "common/base/check.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/fetch.h"
@@ -26,8 +28,15 @@
 /* The hash of a version whose bytes are unknown. content_hash never returns it, because its results are odd. */
 #define HASH_OF_NO_CONTENT 2u
 
-static void version_set(struct mount *mount, struct kinode *kinode, struct version version)
+static void version_set(struct mount *mount, struct inode *inode, struct kinode *kinode,
+                        struct version version)
 {
+    if (version.is_old && kinode_is_current(kinode)) {
+        kinode->old_inode = inode;
+        DL_APPEND2(mount->old_versions.first, kinode, old_previous, old_next);
+    } else if (!version.is_old && !kinode_is_current(kinode)) {
+        DL_DELETE2(mount->old_versions.first, kinode, old_previous, old_next);
+    }
     if (kinode->version.content != NULL) {
         mount->old_versions.count--;
         mount->old_versions.bytes -= kinode->version.bytes;
@@ -61,7 +70,7 @@ static void version_keep(struct mount *mount, struct inode *inode, struct kinode
     uint64_t bytes = content != NULL ? content->len : like->bytes;
     CHECK(kinode_is_current(kinode) && kinode_has_only_readers(kinode));
     name_cache_recall_kinode(mount, inode->ino, kinode->nodeid);
-    version_set(mount, kinode,
+    version_set(mount, inode, kinode,
                 (struct version){.is_old = true,
                                  .content = content,
                                  .bytes = bytes,
@@ -90,7 +99,7 @@ void version_give(struct mount *mount, struct inode *inode, struct kinode *kinod
 static void version_drop(struct mount *mount, struct inode *inode, struct kinode *kinode,
                          const struct growth *growth)
 {
-    version_set(mount, kinode, (struct version){0});
+    version_set(mount, inode, kinode, (struct version){0});
     *handover_version_of(mount->handover, kinode->record) = (struct handover_version){0};
     kinode_outdate(kinode);
     kinode->may_be_short = true;
@@ -299,7 +308,7 @@ void version_adopt(struct mount *mount, struct inode *inode, struct kinode *kino
 {
     const struct handover_version *record = handover_version_of(mount->handover, kinode->record);
     if (record->hash != 0 && kinode_has_only_readers(kinode)) {
-        version_set(mount, kinode,
+        version_set(mount, inode, kinode,
                     (struct version){.is_old = true,
                                      .bytes = record->bytes,
                                      .mtime_ns = inode->attr.mtime_ns,

@@ -165,12 +165,15 @@ static enum file_use use_by(struct mount *mount, struct handle *handle, struct h
     return USE_DATA;
 }
 
-bool readers_move_on_for_lock(struct mount *mount, struct handle *locked, pid_t holder)
+/* Like readers_move_on_for_lock, for one old kinode. */
+static bool move_on_for_lock(struct mount *mount, struct kinode *kinode, struct handle *locked,
+                             pid_t holder)
 {
     bool is_done = true;
-    for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
-        struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
-        bool may_move = kinode != NULL && !kinode_is_current(kinode) && kinode->programs == 0;
+    for (struct handle *handle = kinode->old_inode->handles; handle != NULL;
+         handle = handle->next) {
+        bool may_move =
+            handle->nodeid == kinode->nodeid && !kinode_is_current(kinode) && kinode->programs == 0;
         enum file_use use = may_move ? use_by(mount, handle, locked, holder) : USE_NONE;
         if (use == USE_CODE) {
             handle_set_role(handle, kinode, ROLE_PROGRAM); /* New code would crash the process. */
@@ -180,6 +183,17 @@ bool readers_move_on_for_lock(struct mount *mount, struct handle *locked, pid_t 
         } else if (use == USE_DATA) {
             readers_move_on(mount, handle->inode, kinode);
         }
+    }
+    return is_done;
+}
+
+bool readers_move_on_for_lock(struct mount *mount, struct handle *locked, pid_t holder)
+{
+    bool is_done = true;
+    struct kinode *next = NULL;
+    for (struct kinode *kinode = mount->old_versions.first; kinode != NULL; kinode = next) {
+        next = kinode->old_next;
+        is_done = move_on_for_lock(mount, kinode, locked, holder) && is_done;
     }
     return is_done;
 }
