@@ -3,8 +3,8 @@
 #
 #   [OTHER_BIN=DIRECTORY] growth.sh
 #
-# Measures jobs whose cost must not grow faster than their work; growth.py describes them. With OTHER_BIN, it then measures the
-# programs in that directory. Needs root. Part of `make bench`.
+# Measures jobs whose cost must not grow faster than their work; growth.py and growth_mount.py describe them. With OTHER_BIN,
+# it then measures the programs in that directory. Needs root. Part of `make bench`.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -14,7 +14,8 @@ for QUORUMFS_BIN in "$QUORUMFS_BIN" ${OTHER_BIN:+"$OTHER_BIN"}; do
     "$QUORUMFS_BIN/quorumctl" --version
     start_ensemble 1
     mount_tree mount
-    export T REPLICA_PID=${PIDS[1]} MOUNT_PID=${MOUNT_PIDS[mount]}
+    export T REPLICA_PID=${PIDS[1]} MOUNT_PID=${MOUNT_PIDS[mount]} SUPERVISOR_PID=${HOLDERS[mount]}
+    python3 -Bu tests/bench/growth_mount.py
     PATH=$QUORUMFS_BIN:$PATH SILENCE_S=0.02 python3 -Bu tests/bench/growth.py
     start_over
 done
