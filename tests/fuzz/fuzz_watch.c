@@ -21,14 +21,14 @@ static void try_watch_file(const uint8_t *data, size_t size)
 {
     char path[64];
     char message[256] = "";
-    struct ctl ctl = {
-        .command = &command_watch, .given[WATCH_FILE] = true, .value[WATCH_FILE] = path};
+    struct ctl ctl = {.command = &command_watch};
     struct watch_options options;
     FILE *real_stderr = stderr;
     int fd = memfd_create("quorumfs-fuzz-watch", MFD_CLOEXEC);
 
     CHECK(fd >= 0 && write(fd, data, size) == (ssize_t)size);
     (void)snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    ARRAY_APPEND(&ctl.given, (struct option_use){option_find(&ctl, "file"), path});
     FILE *messages = fmemopen(message, sizeof message - 1, "w");
     CHECK(messages != NULL);
     stderr = messages;
@@ -43,6 +43,7 @@ static void try_watch_file(const uint8_t *data, size_t size)
         CHECK(strstr(message, path) != NULL);
     }
     watch_options_done(&options);
+    ARRAY_DONE(&ctl.given);
     (void)close(fd);
 }
 

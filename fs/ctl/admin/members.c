@@ -16,7 +16,13 @@
 #define TRANSFER_MS     3000u /* the leader abandons a transfer of leadership within this time */
 #define WAIT_IS_OVER    "--wait timed out, but the change continues; "
 #define TRANSFERS_MAX   3u
-#define OPTION_REPLACE  1
+
+struct options {
+    uint64_t wait_ms;
+    const char *replaced;
+};
+
+#define OPTIONS struct options
 
 /* ---- showing ---- */
 
@@ -352,12 +358,13 @@ static enum ctl_exit apply_and_show(struct ctl *ctl, struct wanted *wanted)
     return show(ctl);
 }
 
-static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, int argc, char **argv)
+static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, uint64_t wait_ms)
 {
+    int argc = ctl->argc;
+    char **argv = ctl->argv;
     struct wanted wanted = {.change = change,
                             .message =
                                 *WIRE(MembersChange, members_change, .action = change->action)};
-    uint64_t wait_ms = WAIT_MS_DEFAULT;
     char host[256];
     uint16_t port = 0;
 
@@ -373,9 +380,6 @@ static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, in
             return ctl_usage(ctl, "'%s' is not HOST:PORT", argv[2]);
         }
         wanted.message.address = wire_bytes(argv[2], strlen(argv[2]));
-    }
-    if (!ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, WAIT_MS_MAX, &wait_ms)) {
-        return CTL_USAGE;
     }
     wanted.until_ms = clock_monotonic_ms() + wait_ms;
     return ctl_connect(ctl, /* session */ false) ? apply_and_show(ctl, &wanted) : CTL_FAILED;
@@ -393,16 +397,14 @@ static bool take_host(const struct ctl *ctl, const char *text, struct setup_host
     return true;
 }
 
-static enum ctl_exit run_add_host(struct ctl *ctl)
+static enum ctl_exit run_add_host(struct ctl *ctl, const struct options *options)
 {
     struct setup_host host = {0};
     struct setup_host old = {0};
-    bool replaces = ctl->given[OPTION_REPLACE];
-    uint64_t wait_ms = WAIT_MS_DEFAULT;
+    bool replaces = options->replaced != NULL;
 
     if (!take_host(ctl, ctl->argv[1], &host) ||
-        (replaces && !take_host(ctl, ctl->value[OPTION_REPLACE], &old)) ||
-        !ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, WAIT_MS_MAX, &wait_ms)) {
+        (replaces && !take_host(ctl, options->replaced, &old))) {
         return CTL_USAGE;
     }
     if (ctl->is_ensemble_chosen || !failover_has_replica()) {
@@ -410,18 +412,24 @@ static enum ctl_exit run_add_host(struct ctl *ctl)
                               "of a replica, without --server and --mount");
     }
     message_divert_text();
-    return members_add_host(ctl, &host, replaces ? &old : NULL, wait_ms) ? CTL_OK : CTL_FAILED;
+    return members_add_host(ctl, &host, replaces ? &old : NULL, options->wait_ms) ? CTL_OK
+                                                                                  : CTL_FAILED;
 }
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    if (ctl->argc == 2 && strcmp(ctl->argv[0], "add") == 0) {
-        return run_add_host(ctl);
+    struct options options = {.wait_ms = WAIT_MS_DEFAULT};
+
+    if (!OPTIONS_TAKE(ctl, &options)) {
+        return CTL_USAGE;
     }
-    if (ctl->given[OPTION_REPLACE]) {
+    if (ctl->argc == 2 && strcmp(ctl->argv[0], "add") == 0) {
+        return run_add_host(ctl, &options);
+    }
+    if (options.replaced != NULL) {
         return ctl_usage(ctl, "--replace can be used only with add HOST");
     }
-    if (ctl->argc == 0 && ctl->given['w']) {
+    if (ctl->argc == 0 && option_is_given(ctl, "wait")) {
         return ctl_usage(ctl, "--wait can be used only with a change, such as add or remove");
     }
     if (ctl->argc == 0) {
@@ -429,11 +437,20 @@ static enum ctl_exit run(struct ctl *ctl)
     }
     for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
         if (strcmp(ctl->argv[0], changes[i].name) == 0) {
-            return run_change(ctl, &changes[i], ctl->argc, ctl->argv);
+            return run_change(ctl, &changes[i], options.wait_ms);
         }
     }
     return ctl_usage(ctl, "unknown change '%s'", ctl->argv[0]);
 }
+
+static const struct option_row rows[] = {
+    {"replace", 0, "HOST",
+     "add HOST: also remove the member on this host, and, if it is dead, the host's key",
+     AS_TEXT(replaced)},
+    {"wait", 'w', "TIME", "stop waiting after this time (default 1m); the change continues",
+     AS_DURATION(wait_ms, 0, WAIT_MS_MAX)},
+    {0},
+};
 
 const struct command command_members = {
     .name = "members",
@@ -455,13 +472,8 @@ const struct command command_members = {
             "  demote ID              make a voter a permanent learner\n"
             "  move ID HOST:PORT      change the address of a replica\n"
             "  transfer [ID]          make ID, or the best suited voter, the leader;\n"
-            "                         refused if it is unreachable, behind or out of space\n"
-            "\n"
-            "      --replace HOST     add HOST: also remove the member on this host, and,\n"
-            "                         if it is dead, the host's key\n"
-            "  -w, --wait TIME        stop waiting after this time (default 1m); the change\n"
-            "                         continues\n",
-    .options = {{'w', "wait", true}, {OPTION_REPLACE, "replace", true}},
+            "                         refused if it is unreachable, behind or out of space\n",
+    .options = rows,
     .arguments_max = 3,
     .run = run,
 };

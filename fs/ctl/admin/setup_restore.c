@@ -199,14 +199,14 @@ static bool put_members(struct setup *setup, uint64_t id)
            message_fail(NULL, ERR_MEMORY, "out of memory");
 }
 
-bool setup_prepare_restore(struct setup *setup, uint64_t wait_ms)
+bool setup_prepare_restore(struct setup *setup)
 {
-    struct lost lost = {.session_ms = DEFAULT_SESSION_MS, .dropped = setup->ctl->list};
+    struct lost lost = {.session_ms = DEFAULT_SESSION_MS, .dropped = setup->dropped_keys};
     bool is_ready = read_snapshot(setup->snapshot, &lost) && check_members_are_gone(&lost);
 
     if (is_ready) {
         print_keys(&lost);
-        await_jobs(wait_ms != UINT64_MAX ? wait_ms : lost.session_ms);
+        await_jobs(setup->wait_ms != UINT64_MAX ? setup->wait_ms : lost.session_ms);
         is_ready = check_members_are_gone(&lost) && put_members(setup, lost.members.last_id + 1);
     }
     setup->saves_keys = lost.has_keys;
@@ -240,9 +240,9 @@ bool setup_restore(const struct setup *setup, const struct buffer *configuration
         quorumd, "--config", PENDING_CONFIGURATION, "--restore", setup->snapshot, "--take-over"};
     size_t count = 6;
 
-    for (size_t i = 0; setup->saves_keys && i < setup->ctl->list_count; i++) {
+    for (size_t i = 0; setup->saves_keys && setup->dropped_keys[i] != NULL; i++) {
         arguments[count++] = "--drop-key";
-        arguments[count++] = setup->ctl->list[i];
+        arguments[count++] = setup->dropped_keys[i];
     }
     program_find("quorumd", quorumd);
     if (disk_prepare(AT_FDCWD, PENDING_CONFIGURATION, configuration->data, configuration->len) !=

@@ -63,6 +63,8 @@ struct top {
     struct termios terminal; /* original settings */
 };
 
+#define OPTIONS struct top
+
 /* ---- orders ---- */
 
 static double value_of(const struct load *load, enum order order)
@@ -295,21 +297,25 @@ static enum err show_round(struct top *top, bool is_first)
     return err;
 }
 
+static bool take_order(const struct ctl *ctl, struct option_use use, void *field)
+{
+    for (enum order order = 0; order < ORDERS; order++) {
+        if (strcmp(order_names[order], use.text) == 0) {
+            *(enum order *)field = order;
+            return true;
+        }
+    }
+    return BAD_USAGE(
+        ctl, "cannot sort by '%s': use total, changes, nodes, bytes, reads, locks or ephemerals",
+        use.text);
+}
+
 static enum ctl_exit run(struct ctl *ctl)
 {
     struct top top = {.ctl = ctl, .delay_ms = DELAY_MS_DEFAULT};
 
-    if (!ctl_duration(ctl, ctl->value['d'], SECOND_MS, DELAY_MS_MIN, DELAY_MS_MAX, &top.delay_ms) ||
-        !ctl_number(ctl, 'n', 1, UINT32_MAX, &top.rounds, "a number of updates")) {
+    if (!OPTIONS_TAKE(ctl, &top)) {
         return CTL_USAGE;
-    }
-    while (ctl->given['s'] && strcmp(order_names[top.order], ctl->value['s']) != 0) {
-        if (++top.order == ORDERS) {
-            return ctl_usage(
-                ctl,
-                "cannot sort by '%s': use total, changes, nodes, bytes, reads, locks or ephemerals",
-                ctl->value['s']);
-        }
     }
     if (!ctl_connect(ctl, /* session */ false)) {
         return ctl_failed(ctl);
@@ -328,6 +334,16 @@ static enum ctl_exit run(struct ctl *ctl)
     return ctl->interrupted ? CTL_OK : ctl_end(ctl, NULL, err);
 }
 
+static const struct option_row rows[] = {
+    {"delay", 'd', "TIME", "the time between updates (default 2s)",
+     AS_DURATION(delay_ms, DELAY_MS_MIN, DELAY_MS_MAX)},
+    {"times", 'n', "N", "exit after N updates; 1 for scripts",
+     AS_NUMBER(rounds, 1, UINT32_MAX, "a number of updates")},
+    {"sort", 's', "COLUMN", "total (default), changes, nodes, bytes, reads, locks or ephemerals",
+     AS(take_order, enum order, order)},
+    {0},
+};
+
 const struct command command_top = {
     .name = "top",
     .arguments = "",
@@ -336,12 +352,7 @@ const struct command command_top = {
             "nodes, the nodes and bytes that it changes per second, and the directory that\n"
             "it changes most. In a terminal, press the first letter of a column to sort by\n"
             "it, or q to quit. Reads are counted only for clients of the replica that answers\n"
-            "(see --server).\n"
-            "\n"
-            "  -d, --delay TIME       the time between updates (default 2s)\n"
-            "  -n, --times N          exit after N updates; 1 for scripts\n"
-            "  -s, --sort COLUMN      total (default), changes, nodes, bytes, reads, locks or\n"
-            "                         ephemerals\n",
-    .options = {{'d', "delay", true}, {'n', "times", true}, {'s', "sort", true}},
+            "(see --server).\n",
+    .options = rows,
     .run = run,
 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The error messages of commands, and the values of their options.
+ * The error messages of commands, and the values of the options that all of them have.
  */
 #include "fs/ctl/core/ctl.h"
 
@@ -9,10 +9,7 @@
 #include <string.h>
 
 #include "common/base/logging.h"
-#include "common/base/text.h"
-#include "common/host/parse.h"
 #include "fs/client/servers.h"
-#include "fs/ctl/core/when.h"
 
 #define TIMEOUT_MS_MIN 100u
 #define TIMEOUT_MS_MAX 86400000u
@@ -124,33 +121,6 @@ enum ctl_exit ctl_end(const struct ctl *ctl, const char *path, enum err err)
 
 /* ---- options ---- */
 
-bool ctl_number(const struct ctl *ctl, int option, uint64_t min, uint64_t max, uint64_t *out,
-                const char *what, ...)
-{
-    char expected[80];
-    va_list arguments;
-
-    if (!ctl->given[option] || parse_u64(ctl->value[option], min, max, out) == ERR_OK) {
-        return true;
-    }
-    va_start(arguments, what);
-    (void)vsnprintf(expected, sizeof expected, what, arguments);
-    va_end(arguments);
-    (void)ctl_usage(ctl, "'%s' is not %s", ctl->value[option], expected);
-    return false;
-}
-
-bool ctl_duration(const struct ctl *ctl, const char *text, uint64_t unit_ms, uint64_t min_ms,
-                  uint64_t max_ms, uint64_t *out_ms)
-{
-    if (text == NULL || parse_duration(text, unit_ms, min_ms, max_ms, out_ms) == ERR_OK) {
-        return true;
-    }
-    (void)ctl_usage(ctl, "'%s' is not a time from %s to %s, such as 30s or 5m", text,
-                    min_ms != 0 ? when_format_duration(min_ms).text : "0", text_of_ms(max_ms).text);
-    return false;
-}
-
 bool ctl_take_servers(struct ctl *ctl, const char *text)
 {
     struct servers servers = {0};
@@ -169,33 +139,11 @@ bool ctl_take_servers(struct ctl *ctl, const char *text)
 
 bool ctl_take_timeout(struct ctl *ctl, const char *text)
 {
+    static const struct option_row limits = {
+        .min = TIMEOUT_MS_MIN, .max = TIMEOUT_MS_MAX, .unit_ms = SECOND_MS};
     uint64_t timeout_ms = ctl->timeout_ms;
 
-    ctl->timeout_given =
-        ctl_duration(ctl, text, SECOND_MS, TIMEOUT_MS_MIN, TIMEOUT_MS_MAX, &timeout_ms);
+    ctl->timeout_given = option_take_duration(ctl, (struct option_use){&limits, text}, &timeout_ms);
     ctl->timeout_ms = (uint32_t)timeout_ms;
     return ctl->timeout_given;
-}
-
-size_t ctl_values(const struct ctl *ctl, int option, const char *out[static CTL_LIST_MAX + 1])
-{
-    size_t count = 0;
-
-    for (size_t i = 0; i < ctl->list_count; i++) {
-        if (ctl->list_letters[i] == option) {
-            out[count++] = ctl->list[i];
-        }
-    }
-    out[count] = NULL;
-    return count;
-}
-
-bool ctl_version(const struct ctl *ctl, protobuf_c_boolean *out_given, uint32_t *out_version)
-{
-    uint64_t version = 0;
-    bool is_valid = ctl_number(ctl, 'v', 0, UINT32_MAX, &version, "a version number");
-
-    *out_given = ctl->given['v'];
-    *out_version = (uint32_t)version;
-    return is_valid;
 }

@@ -9,23 +9,22 @@
 
 #define NS_PER_S 1000000000
 
-bool moment_parse(const struct ctl *ctl, char option, struct moment *out)
+bool moment_take(const struct ctl *ctl, struct option_use use, void *field)
 {
-    const char *text = ctl->value[(size_t)option];
+    struct moment *out = field;
 
-    *out = (struct moment){0};
-    if (text != NULL && when_parse(text, clock_realtime_ns(), &out->when) != ERR_OK) {
-        (void)ctl_usage(ctl,
-                        "'%s' is not a point in time: give a zxid, now, 18:00, '2026-12-20 18:00', "
-                        "@SECONDS, yesterday, 5m, 1h30m or '3 days ago'",
-                        text);
-        return false;
+    out->is_given = true;
+    if (when_parse(use.text, clock_realtime_ns(), &out->when) != ERR_OK) {
+        return BAD_USAGE(
+            ctl,
+            "'%s' is not a point in time: give a zxid, now, 18:00, '2026-12-20 18:00', "
+            "@SECONDS, yesterday, 5m, 1h30m or '3 days ago'",
+            use.text);
     }
     if (out->when.again_ns != 0) {
-        (void)ctl_usage(
-            ctl, "'%s' is ambiguous, because the clocks were turned back: give '%s' or '%s'", text,
-            when_format(out->when.time_ns).text, when_format(out->when.again_ns).text);
-        return false;
+        return BAD_USAGE(
+            ctl, "'%s' is ambiguous, because the clocks were turned back: give '%s' or '%s'",
+            use.text, when_format(out->when.time_ns).text, when_format(out->when.again_ns).text);
     }
     return true;
 }
@@ -171,19 +170,10 @@ enum err moment_date(struct ctl *ctl, const struct buffer *path, struct moment *
     return err;
 }
 
-enum ctl_exit moment_open(struct ctl *ctl, const char *argument, uint64_t *out_zxid)
+bool moment_open(struct ctl *ctl, const char *argument, struct moment *moment)
 {
-    struct moment moment;
-
-    if (!moment_parse(ctl, MOMENT_AT, &moment)) {
-        return CTL_USAGE;
-    }
-    if (!ctl_open(ctl, argument, /* session */ false) ||
-        (ctl->given[MOMENT_AT] && !moment_find(ctl, &ctl->path, argument, &moment))) {
-        return ctl_failed(ctl);
-    }
-    *out_zxid = moment.zxid;
-    return CTL_OK;
+    return ctl_open(ctl, argument, /* session */ false) &&
+           (!moment->is_given || moment_find(ctl, &ctl->path, argument, moment));
 }
 
 enum ctl_exit moment_end(const struct ctl *ctl, const char *argument, uint64_t zxid, enum err err)

@@ -7,26 +7,26 @@
 #include "fs/ctl/core/ctl.h"
 #include "fs/ctl/core/when.h"
 
-#define MOMENT_AT 2 /* id of --at, which has no short option */
-#define MOMENT_OPTION         \
-    {                         \
-        MOMENT_AT, "at", true \
+/* The row of --at. */
+#define MOMENT_OPTION(member)                                                               \
+    {                                                                                       \
+        "at", 0, "WHEN",                                                                    \
+            "use the state at WHEN; PATH needs a history. WHEN is a zxid, now, 18:00, "     \
+            "'2026-12-20 18:00', @SECONDS, yesterday, or an age: 5m, 1h30m, '3 days ago'. " \
+            "Times are local, unless UTC or an offset like +01:00 follows",                 \
+            AS_MOMENT(member)                                                               \
     }
-#define MOMENT_HELP                                                                     \
-    "      --at WHEN          use the state at WHEN; PATH needs a history. WHEN is a\n" \
-    "                         zxid, now, 18:00, '2026-12-20 18:00', @SECONDS,\n"        \
-    "                         yesterday, or an age: 5m, 1h30m, '3 days ago'. Times\n"   \
-    "                         are local, unless UTC or an offset like +01:00 follows\n"
+
+#define AS_MOMENT(member) AS(moment_take, struct moment, member)
 
 struct moment {
+    bool is_given;
     struct when when; /* all zero if the option was not given */
     uint64_t zxid;    /* set by moment_find */
     int64_t time_ns;  /* set by moment_date */
 };
 
-/* Parses the value of an option, if it was given. On failure, prints an error and returns false; the caller then exits
- * with CTL_USAGE. */
-bool moment_parse(const struct ctl *ctl, char option, struct moment *out);
+bool moment_take(const struct ctl *ctl, struct option_use use, void *field);
 
 /* Finds the moment for the last argument of ctl_path. If the user gave no WHEN, the moment is the newest state. `path` is
  * that argument with today's links resolved, and is set to the argument with the links of that moment resolved. On
@@ -49,9 +49,9 @@ enum err moment_last_change(struct ctl *ctl, ProtobufCBinaryData path, uint64_t 
 /* Sets moment->time_ns to the time at which `path` got the state that moment_find has found. */
 enum err moment_date(struct ctl *ctl, const struct buffer *path, struct moment *moment);
 
-/* Starts a command that reads one node: calls ctl_open and handles the option --at. Without that option, *out_zxid is
- * 0. Returns CTL_OK, or prints an error and returns the exit code. */
-enum ctl_exit moment_open(struct ctl *ctl, const char *argument, uint64_t *out_zxid);
+/* Starts a command that reads one node: calls ctl_open, and moment_find if the moment was given. Otherwise its zxid
+ * stays 0. On failure, prints an error and returns false. */
+bool moment_open(struct ctl *ctl, const char *argument, struct moment *moment);
 
 /* Like ctl_end, for a read at this zxid. If the node is missing, the message says that it did not exist at that
  * zxid. */

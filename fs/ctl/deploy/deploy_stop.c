@@ -5,22 +5,16 @@
 #include "fs/ctl/deploy/deploy_stop.h"
 
 /* Prints each use of the option in this deploy. */
-static void print_option(const struct deploy *deploy, const struct ctl_option *option)
+static void print_option(const struct deploy *deploy, const struct option_row *row)
 {
-    const struct ctl *ctl = deploy->ctl;
-    const char *values[CTL_LIST_MAX + 1];
-    size_t count = ctl_values(ctl, option->letter, values);
+    const char *values[CTL_LIST_MAX];
+    size_t count = option_values(deploy->ctl, row, values);
 
-    if (option->letter == MOMENT_AT) { /* An age such as 2h will mean another version later. */
-        (void)fprintf(stderr, " --at %" PRIu64, deploy->options->moment.zxid);
-        return;
-    }
-    if (count == 0) {
-        values[count++] = ctl->value[(int)option->letter];
-    }
     for (size_t i = 0; i < count; i++) {
-        (void)fprintf(stderr, " --%s", option->long_name);
-        if (option->has_value) {
+        (void)fprintf(stderr, " --%s", row->name);
+        if (row->take == moment_take) { /* An age such as 2h will mean another version later. */
+            (void)fprintf(stderr, " %" PRIu64, deploy->options->moment.zxid);
+        } else if (row->value_name != NULL) {
             rollout_print_argument(stderr, ctl_quote(values[i]));
         }
     }
@@ -31,10 +25,8 @@ static void print_own_command(const struct deploy *deploy)
     const struct ctl *ctl = deploy->ctl;
 
     (void)fputs("    quorumctl deploy", stderr);
-    for (const struct ctl_option *option = ctl->command->options; option->letter != 0; option++) {
-        if (ctl->given[(int)option->letter]) {
-            print_option(deploy, option);
-        }
+    for (const struct option_row *row = ctl->command->options; row->help != NULL; row++) {
+        print_option(deploy, row);
     }
     for (int i = 0; i < ctl->argc; i++) {
         rollout_print_argument(stderr, ctl_quote(ctl->argv[i]));
@@ -45,10 +37,7 @@ static void print_own_command(const struct deploy *deploy)
 /* The pin stores the batch but not the pause, so each command must repeat that. */
 static void print_pause_and_path(const struct deploy *deploy, const char *between)
 {
-    if (deploy->options->pause != NULL) {
-        (void)fputs(" --pause", stderr);
-        rollout_print_argument(stderr, ctl_quote(deploy->options->pause));
-    }
+    print_option(deploy, option_find(deploy->ctl, "pause"));
     (void)fputs(between, stderr);
     rollout_print_argument(stderr, ESCAPED(deploy->ctl->path));
     (void)fputc('\n', stderr);

@@ -8,6 +8,12 @@
 #include "common/node/acl.h"
 #include "fs/ctl/core/ctl.h"
 
+struct options {
+    struct buffer acl;
+};
+
+#define OPTIONS struct options
+
 static enum err show(struct ctl *ctl)
 {
     Wire__Answer *answer = NULL;
@@ -61,33 +67,45 @@ static enum err change(struct ctl *ctl, const struct buffer *acl)
         REQUEST_SETATTR(AT_TARGET(ctl), .set_acl = true, .acl = wire_bytes(acl->data, acl->len)),
         NULL);
 
-    if (err == ERR_OK && ctl->given['s']) {
+    if (err == ERR_OK && option_is_given(ctl, "set")) {
         warn_if_narrower(ctl);
     }
     return err;
 }
 
+static bool take_acl(const struct ctl *ctl, struct option_use use, void *field)
+{
+    return acl_parse(use.text, strlen(use.text), field) == ERR_OK ||
+           BAD_USAGE(ctl,
+                     "'%s' is not an ACL: use SCHEME:ID:PERMISSIONS, separated by commas; "
+                     "SCHEME is world, digest, ip, sasl or x509",
+                     use.text);
+}
+
 static enum ctl_exit run(struct ctl *ctl)
 {
-    const char *text = ctl->value['s'];
-    struct buffer acl = {0};
-    bool changes = ctl->given['s'] || ctl->given['d'];
+    struct options options = {.acl = {0}};
+    bool changes = option_is_given(ctl, "set") || option_is_given(ctl, "default");
     enum ctl_exit code = CTL_FAILED;
 
-    if (ctl->given['s'] && ctl->given['d']) {
+    if (option_is_given(ctl, "set") && option_is_given(ctl, "default")) {
         return ctl_usage(ctl, "--set and --default cannot be used together");
     }
-    if (ctl->given['s'] && acl_parse(text, strlen(text), &acl) != ERR_OK) {
-        code = ctl_usage(ctl,
-                         "'%s' is not an ACL: use SCHEME:ID:PERMISSIONS, separated by commas; "
-                         "SCHEME is world, digest, ip, sasl or x509",
-                         text);
+    if (!OPTIONS_TAKE(ctl, &options)) {
+        code = CTL_USAGE;
     } else if (ctl_open(ctl, ctl->argv[0], /* session */ changes)) {
-        code = ctl_end(ctl, ctl->argv[0], changes ? change(ctl, &acl) : show(ctl));
+        code = ctl_end(ctl, ctl->argv[0], changes ? change(ctl, &options.acl) : show(ctl));
     }
-    buffer_done(&acl);
+    buffer_done(&options.acl);
     return code;
 }
+
+static const struct option_row rows[] = {
+    {"set", 's', "ACL", "set the ACL; only the node's owner and root may do so",
+     AS(take_acl, struct buffer, acl)},
+    {"default", 'd', NULL, "remove the ACL, or reset it to zk_default_acl", NO_FIELD},
+    {0},
+};
 
 const struct command command_acl = {
     .name = "acl",
@@ -96,11 +114,8 @@ const struct command command_acl = {
     .help = "Show what ZooKeeper clients may do with a node, as SCHEME:ID:PERMISSIONS,\n"
             "separated by commas. Schemes are world, digest, ip, sasl and x509; permissions\n"
             "are some of cdrwa (create, delete, read, write, admin). The result follows from\n"
-            "the node's ACL, its mode and the directories above it.\n"
-            "\n"
-            "  -s, --set ACL          set the ACL; only the node's owner and root may do so\n"
-            "  -d, --default          remove the ACL, or reset it to zk_default_acl\n",
-    .options = {{'s', "set", true}, {'d', "default", false}},
+            "the node's ACL, its mode and the directories above it.\n",
+    .options = rows,
     .arguments_min = 1,
     .arguments_max = 1,
     .run = run,

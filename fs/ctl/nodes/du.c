@@ -28,9 +28,12 @@ struct walk {
     struct descent
         descent; /* the tag of a directory is the index of the usage that it counts for */
     uint64_t depth_shown;
+    struct moment at;
     ARRAY(struct usage) usages;
     bool is_incomplete; /* a directory could not be listed */
 };
+
+#define OPTIONS struct walk
 
 static bool has_listing(const Wire__Attr *attr)
 {
@@ -127,7 +130,7 @@ static void print_usage(const struct ctl *ctl, const struct usage *usage, json_t
                                                  FIELD("bytes", usage->bytes)));
         return;
     }
-    if (ctl->given['b'] || usage->bytes < KIB) {
+    if (option_is_given(ctl, "bytes") || usage->bytes < KIB) {
         (void)printf("%8" PRIu64 " B", usage->bytes);
     } else {
         (void)printf("%10s", text_of_bytes(usage->bytes).text);
@@ -170,13 +173,13 @@ static enum ctl_exit run(struct ctl *ctl)
     const char *argument = ctl->argc > 0 ? ctl->argv[0] : "/";
     AUTO(walk_done) struct walk walk = {.descent.ctl = ctl, .depth_shown = 1};
 
-    if (!ctl_number(ctl, 'd', 0, UINT64_MAX, &walk.depth_shown, "a number of levels")) {
+    if (!OPTIONS_TAKE(ctl, &walk)) {
         return CTL_USAGE;
     }
-    enum ctl_exit code = moment_open(ctl, argument, &walk.descent.zxid);
-    if (code != CTL_OK) {
-        return code;
+    if (!moment_open(ctl, argument, &walk.at)) {
+        return CTL_FAILED;
     }
+    walk.descent.zxid = walk.at.zxid;
     enum err err = count(&walk);
     if (err != ERR_OK) {
         return moment_end(ctl, argument, walk.descent.zxid, err);
@@ -185,16 +188,21 @@ static enum ctl_exit run(struct ctl *ctl)
     return walk.is_incomplete ? CTL_FAILED : CTL_OK;
 }
 
+static const struct option_row rows[] = {
+    {"depth", 'd', "N", "show directories up to N levels below PATH (default 1)",
+     AS_NUMBER(depth_shown, 0, UINT64_MAX, "a number of levels")},
+    {"bytes", 'b', NULL, "show exact numbers of bytes", NO_FIELD},
+    MOMENT_OPTION(at),
+    {0},
+};
+
 const struct command command_du = {
     .name = "du",
     .arguments = "[PATH]",
     .summary = "show how much data and how many nodes a directory holds",
     .help = "Show the data and the number of nodes below PATH (default /) and below each of\n"
-            "its directories. A file counts once for each of its names.\n"
-            "\n"
-            "  -d, --depth N          show directories up to N levels below PATH (default 1)\n"
-            "  -b, --bytes            show exact numbers of bytes\n" MOMENT_HELP,
-    .options = {{'d', "depth", true}, {'b', "bytes", false}, MOMENT_OPTION},
+            "its directories. A file counts once for each of its names.\n",
+    .options = rows,
     .arguments_max = 1,
     .run = run,
 };

@@ -5,16 +5,25 @@
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/node.h"
 
+struct options {
+    struct moment at;
+};
+
+#define OPTIONS struct options
+
 static enum ctl_exit run(struct ctl *ctl)
 {
     struct buffer data = {0};
     struct node_version version;
-    uint64_t zxid = 0;
-    enum ctl_exit code = moment_open(ctl, ctl->argv[0], &zxid);
+    struct options options = {.at.zxid = 0};
 
-    if (code != CTL_OK) {
-        return code;
+    if (!OPTIONS_TAKE(ctl, &options)) {
+        return CTL_USAGE;
     }
+    if (!moment_open(ctl, ctl->argv[0], &options.at)) {
+        return CTL_FAILED;
+    }
+    const uint64_t zxid = options.at.zxid;
     enum err err = node_read(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &data, &version);
     if (err == ERR_OK && ctl->json) {
         ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("data", data),
@@ -26,14 +35,18 @@ static enum ctl_exit run(struct ctl *ctl)
     return moment_end(ctl, ctl->argv[0], zxid, err);
 }
 
+static const struct option_row rows[] = {
+    MOMENT_OPTION(at),
+    {0},
+};
+
 const struct command command_get = {
     .name = "get",
     .arguments = "PATH",
     .summary = "print the data of a node",
     .help = "Write the data of a node to standard output, unchanged.\n"
-            "With --json: the data as text if it is UTF-8, else in hexadecimal as data_hex.\n"
-            "\n" MOMENT_HELP,
-    .options = {MOMENT_OPTION},
+            "With --json: the data as text if it is UTF-8, else in hexadecimal as data_hex.\n",
+    .options = rows,
     .arguments_min = 1,
     .arguments_max = 1,
     .run = run,

@@ -9,20 +9,27 @@
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/resolve.h"
 
+struct options {
+    struct moment at;
+};
+
+#define OPTIONS struct options
+
 static void print_entries(const struct ctl *ctl, Wire__Entry *const *entries, size_t count)
 {
     json_t *array = ctl->json ? json_array() : NULL;
+    bool is_long = option_is_given(ctl, "long");
 
     for (size_t i = 0; i < count; i++) {
         const Wire__Attr *attr = entries[i]->attr;
         ProtobufCBinaryData name = entries[i]->name;
-        if (ctl->json && ctl->given['l']) {
+        if (ctl->json && is_long) {
             (void)json_array_append_new(array,
                                         OBJECT_ADD(ctl_json_attr(attr), FIELD("name", name)));
         } else if (ctl->json) {
             (void)json_array_append_new(
                 array, OBJECT(FIELD("name", name), FIELD("kind", word_of_kind(attr->kind))));
-        } else if (ctl->given['l']) {
+        } else if (is_long) {
             (void)printf("%s %6u %6u %9" PRIu64 " %.19s %6u %s\n", ctl_mode_text(attr).text,
                          attr->uid, attr->gid, attr->data_bytes, ctl_time_text(attr->mtime_ns).text,
                          attr->version, ESCAPED(name));
@@ -42,7 +49,7 @@ static void enter_link(struct ctl *ctl, uint64_t zxid)
     struct buffer target = {0};
     Wire__Attr attr;
 
-    if (!ctl->given['l'] && resolve_path(ctl, &options, &target) == ERR_OK &&
+    if (!option_is_given(ctl, "long") && resolve_path(ctl, &options, &target) == ERR_OK &&
         strcmp((const char *)target.data, (const char *)ctl->path.data) != 0 &&
         node_stat(ctl, AT_PAST(target.data, target.len, zxid), &attr) == ERR_OK &&
         (attr.kind == WIRE__KIND__KIND_DIR || attr.kind == WIRE__KIND__KIND_PLAIN)) {
@@ -57,12 +64,15 @@ static enum ctl_exit run(struct ctl *ctl)
 {
     struct list list = {0};
     const char *argument = ctl->argc > 0 ? ctl->argv[0] : "/";
-    uint64_t zxid = 0;
-    enum ctl_exit code = moment_open(ctl, argument, &zxid);
+    struct options options = {.at.zxid = 0};
 
-    if (code != CTL_OK) {
-        return code;
+    if (!OPTIONS_TAKE(ctl, &options)) {
+        return CTL_USAGE;
     }
+    if (!moment_open(ctl, argument, &options.at)) {
+        return CTL_FAILED;
+    }
+    const uint64_t zxid = options.at.zxid;
     enum err err = list_read(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &list);
     if (err == ERR_NOT_DIR) {
         enter_link(ctl, zxid);
@@ -84,17 +94,22 @@ static enum ctl_exit run(struct ctl *ctl)
     return moment_end(ctl, argument, zxid, err);
 }
 
+static const struct option_row rows[] = {
+    {"long", 'l', NULL,
+     "also show kind and mode, user, group, bytes of data, time of the last change of the data "
+     "(UTC), version",
+     NO_FIELD},
+    MOMENT_OPTION(at),
+    {0},
+};
+
 const struct command command_ls = {
     .name = "ls",
     .arguments = "[PATH]",
     .summary = "list the names below a node",
-    .help =
-        "List the names below a node (default /), one per line; for a node without\n"
-        "children, its path. Unprintable bytes are shown as \\xNN.\n"
-        "\n"
-        "  -l, --long             also show kind and mode, user, group, bytes of data,\n"
-        "                         time of the last change of the data (UTC), version\n" MOMENT_HELP,
-    .options = {{'l', "long", false}, MOMENT_OPTION},
+    .help = "List the names below a node (default /), one per line; for a node without\n"
+            "children, its path. Unprintable bytes are shown as \\xNN.\n",
+    .options = rows,
     .arguments_max = 1,
     .run = run,
 };

@@ -17,7 +17,7 @@ static enum ctl_exit move(struct ctl *ctl, struct buffer *to)
     }
     enum err err = ctl_fetch(ctl,
                              REQUEST_RENAME(AT_TARGET(ctl), .to = AT_PATH(to->data, to->len),
-                                            .no_replace = ctl->given['n']),
+                                            .no_replace = option_is_given(ctl, "no-replace")),
                              &answer);
     if (err == ERR_OK && ctl->json) {
         ctl_json_print(
@@ -44,15 +44,18 @@ static enum ctl_exit run(struct ctl *ctl)
     return code;
 }
 
+static const struct option_row rows[] = {
+    {"no-replace", 'n', NULL, "fail if TO exists (EXISTS)", NO_FIELD},
+    {0},
+};
+
 const struct command command_mv = {
     .name = "mv",
     .arguments = "FROM TO",
     .summary = "rename a node with everything below it",
     .help = "Rename or move a node with everything below it. TO is the full new path, even if\n"
-            "a directory of that name exists. An existing file is replaced.\n"
-            "\n"
-            "  -n, --no-replace       fail if TO exists (EXISTS)\n",
-    .options = {{'n', "no-replace", false}},
+            "a directory of that name exists. An existing file is replaced.\n",
+    .options = rows,
     .arguments_min = 2,
     .arguments_max = 2,
     .run = run,

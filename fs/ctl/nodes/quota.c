@@ -2,10 +2,9 @@
  *
  * quorumctl quota: shows or sets the limits of a directory's subtree.
  */
-#include "common/host/parse.h"
 #include "fs/ctl/core/node.h"
 
-#define NONE 1 /* id of --none, which has no short option */
+#define OPTIONS Wire__QuotaOp
 
 static void print_limit(const char *key, uint64_t used, uint64_t max)
 {
@@ -47,20 +46,18 @@ static enum err show(struct ctl *ctl)
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    Wire__Request *request = REQUEST_QUOTA(NULL, .set_nodes = ctl->given['n'] || ctl->given[NONE],
-                                           .set_bytes = ctl->given['b'] || ctl->given[NONE]);
+    bool removes = option_is_given(ctl, "none");
+    Wire__Request *request =
+        REQUEST_QUOTA(NULL, .set_nodes = option_is_given(ctl, "nodes") || removes,
+                      .set_bytes = option_is_given(ctl, "bytes") || removes);
     Wire__QuotaOp *quota = request->op->quota;
     bool sets = quota->set_nodes || quota->set_bytes;
 
-    if (ctl->given[NONE] && (ctl->given['n'] || ctl->given['b'])) {
+    if (removes && (option_is_given(ctl, "nodes") || option_is_given(ctl, "bytes"))) {
         return ctl_usage(ctl, "--none cannot be used with --nodes or --bytes");
     }
-    if (!ctl_number(ctl, 'n', 0, UINT64_MAX, &quota->nodes_max, "a number of nodes")) {
+    if (!OPTIONS_TAKE(ctl, quota)) {
         return CTL_USAGE;
-    }
-    if (ctl->given['b'] &&
-        parse_bytes(ctl->value['b'], 0, UINT64_MAX, &quota->bytes_max) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a size, such as 4096, 64MB or 1.5G", ctl->value['b']);
     }
     if (!ctl_open(ctl, ctl->argv[0], /* session */ sets)) {
         return CTL_FAILED;
@@ -69,18 +66,23 @@ static enum ctl_exit run(struct ctl *ctl)
     return ctl_end(ctl, ctl->argv[0], sets ? ctl_ask(ctl, request, NULL) : show(ctl));
 }
 
+static const struct option_row rows[] = {
+    {"nodes", 'n', "N", "up to N nodes below it; 0: no limit",
+     AS_NUMBER(nodes_max, 0, UINT64_MAX, "a number of nodes")},
+    {"bytes", 'b', "N", "up to N bytes of data, such as 64MB or 1.5G",
+     AS_BYTES(bytes_max, 0, "a size, such as 4096, 64MB or 1.5G")},
+    {"none", 0, NULL, "remove the directory's own limits", NO_FIELD},
+    {0},
+};
+
 const struct command command_quota = {
     .name = "quota",
     .arguments = "PATH",
     .summary = "show or set the limits of a directory",
     .help = "Show the usage and limits of a directory. If it has no quota, show those of the\n"
             "nearest ancestor that has one. With an option, set the limits. Existing data\n"
-            "stays, but a change that would grow beyond a limit fails with QUOTA.\n"
-            "\n"
-            "  -n, --nodes N          up to N nodes below it; 0: no limit\n"
-            "  -b, --bytes N          up to N bytes of data, such as 64MB or 1.5G\n"
-            "      --none             remove the directory's own limits\n",
-    .options = {{'n', "nodes", true}, {'b', "bytes", true}, {NONE, "none", false}},
+            "stays, but a change that would grow beyond a limit fails with QUOTA.\n",
+    .options = rows,
     .arguments_min = 1,
     .arguments_max = 1,
     .follows_link = true,

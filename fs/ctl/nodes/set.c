@@ -6,6 +6,8 @@
 #include "common/base/limits.h"
 #include "fs/ctl/core/ctl.h"
 
+#define OPTIONS Wire__WriteOp
+
 /* The caller has already put the node's address and the version condition of -v into `request`. */
 static enum err write_data(struct ctl *ctl, Wire__Request *request, const struct buffer *data)
 {
@@ -28,9 +30,10 @@ static enum ctl_exit run(struct ctl *ctl)
 {
     struct buffer data = {0};
     enum ctl_exit code = CTL_FAILED;
-    Wire__Request *request = REQUEST_WRITE(NULL, .truncate = true);
+    Wire__Request *request =
+        REQUEST_WRITE(NULL, .truncate = true, .if_version = option_is_given(ctl, "if-version"));
 
-    if (!ctl_version(ctl, &request->op->write->if_version, &request->op->write->version)) {
+    if (!OPTIONS_TAKE(ctl, request->op->write)) {
         return CTL_USAGE;
     }
     enum err err = ctl_data(ctl->argv[1], FILE_BYTES_LIMIT, &data);
@@ -44,15 +47,18 @@ static enum ctl_exit run(struct ctl *ctl)
     return code;
 }
 
+static const struct option_row rows[] = {
+    VERSION_OPTION,
+    {0},
+};
+
 const struct command command_set = {
     .name = "set",
     .arguments = "PATH DATA|-",
     .summary = "replace the data of a node",
     .help = "Replace the data of an existing node; '-' reads it from standard input.\n"
-            "Clients read the old data or the new, never a mixture.\n"
-            "\n"
-            "  -v, --if-version N     fail with BAD_VERSION unless the data has version N\n",
-    .options = {{'v', "if-version", true}},
+            "Clients read the old data or the new, never a mixture.\n",
+    .options = rows,
     .arguments_min = 2,
     .arguments_max = 2,
     .run = run,

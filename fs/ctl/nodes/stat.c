@@ -6,6 +6,12 @@
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/node.h"
 
+struct options {
+    struct moment at;
+};
+
+#define OPTIONS struct options
+
 static void print_text(const struct ctl *ctl, const Wire__Answer *answer)
 {
     const Wire__Attr *attr = answer->attr;
@@ -58,12 +64,15 @@ static void print_text(const struct ctl *ctl, const Wire__Answer *answer)
 static enum ctl_exit run(struct ctl *ctl)
 {
     Wire__Answer *answer = NULL;
-    uint64_t zxid = 0;
-    enum ctl_exit code = moment_open(ctl, ctl->argv[0], &zxid);
+    struct options options = {.at.zxid = 0};
 
-    if (code != CTL_OK) {
-        return code;
+    if (!OPTIONS_TAKE(ctl, &options)) {
+        return CTL_USAGE;
     }
+    if (!moment_open(ctl, ctl->argv[0], &options.at)) {
+        return CTL_FAILED;
+    }
+    const uint64_t zxid = options.at.zxid;
     enum err err = node_lookup(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &answer);
     if (err == ERR_OK && ctl->json) {
         bool is_link = answer->attr->kind == WIRE__KIND__KIND_SYMLINK;
@@ -76,15 +85,19 @@ static enum ctl_exit run(struct ctl *ctl)
     return moment_end(ctl, ctl->argv[0], zxid, err);
 }
 
+static const struct option_row rows[] = {
+    MOMENT_OPTION(at),
+    {0},
+};
+
 const struct command command_stat = {
     .name = "stat",
     .arguments = "PATH",
     .summary = "show everything about a node except its data",
     .help = "Show everything about a node except its data: kind, mode, versions, zxids,\n"
             "and times. Also show the properties that remove the node automatically: the\n"
-            "owning session, whether it is a container, its time to live and its lifetime.\n"
-            "\n" MOMENT_HELP,
-    .options = {MOMENT_OPTION},
+            "owning session, whether it is a container, its time to live and its lifetime.\n",
+    .options = rows,
     .arguments_min = 1,
     .arguments_max = 1,
     .run = run,

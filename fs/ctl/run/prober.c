@@ -17,10 +17,8 @@
 #include "common/base/check.h"
 #include "fs/ctl/run/probe.h"
 
-#define RETRY_MS_DEFAULT 60000u    /* a start takes longer than the agent's reload */
-#define OPTION_MS_MAX    86400000u /* a day, as for the agent */
-#define END_MS           3000u     /* a probe that takes longer to end counts as stuck */
-#define READ_BYTES       65536u    /* one read empties a pipe of the usual size */
+#define END_MS     3000u  /* a probe that takes longer to end counts as stuck */
+#define READ_BYTES 65536u /* one read empties a pipe of the usual size */
 
 /* ---- output ---- */
 
@@ -166,34 +164,20 @@ static void on_closed(uv_handle_t *handle)
 
 /* ---- public ---- */
 
-bool prober_take_options(struct prober *prober, const struct ctl *ctl)
+bool prober_take_command(const struct ctl *ctl, struct option_use use, void *field)
 {
-    const char *const *value = ctl->value;
-    const char *command = value[PROBER_HEALTH];
-    uint64_t timeout_ms = 0;
+    if (use.text[strspn(use.text, " \t\r\n")] == '\0') {
+        return BAD_USAGE(ctl, "--health takes a command, such as 'curl -fsS http://localhost/'");
+    }
+    return option_take_text(ctl, use, field);
+}
 
-    for (const struct ctl_option *option = ctl->command->options; option->letter != 0; option++) {
-        int id = (unsigned char)option->letter;
-        if (command == NULL && id > PROBER_HEALTH && id <= PROBER_RETRY && ctl->given[id]) {
-            (void)ctl_usage(ctl, "--%s requires --health", option->long_name);
-            return false;
-        }
+bool prober_take_time(const struct ctl *ctl, struct option_use use, void *field)
+{
+    if (!option_is_given(ctl, "health")) {
+        return BAD_USAGE(ctl, "--%s requires --health", use.row->name);
     }
-    if (command != NULL && command[strspn(command, " \t\r\n")] == '\0') {
-        (void)ctl_usage(ctl, "--health takes a command, such as 'curl -fsS http://localhost/'");
-        return false;
-    }
-    prober->command = command;
-    prober->interval_ms = HEALTH_INTERVAL_MS_DEFAULT;
-    prober->retry_ms = RETRY_MS_DEFAULT;
-    bool is_valid =
-        ctl_duration(ctl, value[PROBER_INTERVAL], SECOND_MS, HEALTH_INTERVAL_MS_MIN, OPTION_MS_MAX,
-                     &prober->interval_ms) &&
-        ctl_duration(ctl, value[PROBER_TIMEOUT], SECOND_MS, 1, OPTION_MS_MAX, &timeout_ms) &&
-        ctl_duration(ctl, value[PROBER_RETRY], SECOND_MS, SECOND_MS, OPTION_MS_MAX,
-                     &prober->retry_ms);
-    prober->limit_ms = health_limit_ms(prober->interval_ms, timeout_ms);
-    return is_valid;
+    return option_take_duration(ctl, use, field);
 }
 
 enum err prober_open(struct prober *prober, uv_loop_t *loop, struct family *family)

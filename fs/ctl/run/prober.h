@@ -12,13 +12,25 @@
 #define PROBER_FAILURE_BYTES 80u  /* for our own words about a failed probe */
 #define PROBER_TAIL_BYTES    200u /* of a probe's output; enough for one line of a message */
 
-/* The ids of the options. */
-enum {
-    PROBER_HEALTH = 20,
-    PROBER_INTERVAL,
-    PROBER_TIMEOUT,
-    PROBER_RETRY,
-};
+#define PROBER_RETRY_MS_DEFAULT 60000u    /* a start takes longer than the agent's reload */
+#define PROBER_OPTION_MS_MAX    86400000u /* a day, as for the agent */
+
+/* For the rows of a command whose OPTIONS has a `keeper`. The times require --health. */
+#define AS_PROBER_COMMAND AS(prober_take_command, const char *, keeper.prober.command)
+#define AS_PROBER_TIME(member, low)                       \
+    AS(prober_take_time, uint64_t, keeper.prober.member), \
+        .min = (low), .max = PROBER_OPTION_MS_MAX, .unit_ms = SECOND_MS
+#define PROBER_INTERVAL_OPTION                                              \
+    {                                                                       \
+        "health-interval", 0, "TIME", "repeat CMD this often (default 5s)", \
+            AS_PROBER_TIME(interval_ms, HEALTH_INTERVAL_MS_MIN)             \
+    }
+#define PROBER_TIMEOUT_OPTION                                                                      \
+    {                                                                                              \
+        "command-timeout", 0, "TIME",                                                              \
+            "CMD fails if it runs longer (default and maximum: the interval, but from 5s to 30s)", \
+            AS_PROBER_TIME(limit_ms, 1)                                                            \
+    }
 
 /*  OFF ---> PAUSING <---> PROBING ---> ENDING ---> PAUSING.  Each state can also lead to OFF. */
 enum prober_state {
@@ -33,7 +45,7 @@ struct prober {
     void (*judged)(void *arg);
     void *arg;
 
-    /* Set by prober_take_options. */
+    /* Set by keeper_take_options. */
     const char *command; /* NULL without --health */
     uint64_t interval_ms;
     uint64_t limit_ms; /* for one probe */
@@ -54,8 +66,8 @@ struct prober {
     char tail[PROBER_TAIL_BYTES];
 };
 
-/* On failure, prints an error and returns false; the caller then exits with CTL_USAGE. */
-bool prober_take_options(struct prober *prober, const struct ctl *ctl);
+bool prober_take_command(const struct ctl *ctl, struct option_use use, void *field);
+bool prober_take_time(const struct ctl *ctl, struct option_use use, void *field);
 
 /* Fails if descriptors run out. */
 enum err prober_open(struct prober *prober, uv_loop_t *loop, struct family *family);

@@ -213,6 +213,9 @@ struct migration {
     struct migrate_side *target;
     struct migrate_place place; /* the location in ZooKeeper */
     struct migrate_auths auths;
+    const char *auth_file;
+    const char *files_dir; /* the value of --files, or NULL */
+    const char *logs_dir;
     /* the source's newest zxid is known from --zxid or from the files, so no server is asked */
     bool has_zxid;
     uint64_t zxid;    /* the source's newest zxid */
@@ -222,13 +225,14 @@ struct migration {
     bool dry;
     bool imports;
     bool follows;
-    bool has_begun;      /* the checks have passed, so the target may have changed */
-    bool is_taken_over;  /* a replica has taken an address of the source */
-    bool is_closed;      /* the ensemble was last seen closed to ZooKeeper clients */
-    bool has_stale;      /* migrate_find_stale has found a node */
-    bool was_empty;      /* the target was missing or empty at the start */
-    bool may_be_stale;   /* --stale */
-    struct image *image; /* with --files, has the sessions that can be copied; else NULL */
+    bool has_begun;       /* the checks have passed, so the target may have changed */
+    bool is_taken_over;   /* a replica has taken an address of the source */
+    bool is_closed;       /* the ensemble was last seen closed to ZooKeeper clients */
+    bool has_stale;       /* migrate_find_stale has found a node */
+    bool was_empty;       /* the target was missing or empty at the start */
+    bool may_be_stale;    /* --stale */
+    bool must_be_current; /* --current */
+    struct image *image;  /* with --files, has the sessions that can be copied; else NULL */
     struct migrate_sessions sessions;
     enum migrate_pass pass;
     /* Used with --follow. True if quota limits must not be set yet, because another import will run. */

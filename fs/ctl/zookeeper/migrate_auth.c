@@ -48,7 +48,9 @@ bool migrate_auths_take(struct ctl *ctl, const char *file, struct migrate_auths 
 {
     struct buffer error = {0};
 
-    out->count = ctl_values(ctl, 'a', out->items);
+    while (out->items[out->count] != NULL) {
+        out->count++;
+    }
     if (out->count != 0) {
         hide_arguments(ctl);
     }

@@ -14,7 +14,7 @@ struct migrate_auths {
     struct ini file; /* the items point into this, or into the arguments */
 };
 
-/* Takes the values of --auth, and erases the command line that other users can read if it has one. Adds the lines
+/* If out->items has values of --auth, erases the command line that other users can read. Adds the lines
  * of `file` unless that is NULL. On failure, prints an error without a credential, and returns false. Call
  * migrate_auths_done in any case. */
 bool migrate_auths_take(struct ctl *ctl, const char *file, struct migrate_auths *out);

@@ -10,36 +10,22 @@
 #include "fs/ctl/core/resolve.h"
 #include "fs/ctl/zookeeper/migrate.h"
 
-/* Ids of the options that have no short form. */
-#define OPTION_ZXID        1
-#define OPTION_FILES       2
-#define OPTION_LOGS        3
-#define OPTION_FOLLOW      4
-#define OPTION_GIVE_UP     5
-#define OPTION_CURRENT     6
-#define OPTION_STALE       7
-#define OPTION_LAST_LOGGED 8
-#define OPTION_AUTH_FILE   9
+#define OPTIONS struct migration
 
 /* With --follow, the import tolerates an unreachable source for this long. A server with a large tree can restart in
  * that time. */
 #define UNREACHABLE_MS 600000u
 
-static bool take_zxid(struct migration *migration)
+static bool take_zxid(const struct ctl *ctl, struct option_use use, void *field)
 {
-    const char *text = migration->ctl->value[OPTION_ZXID];
+    uint64_t *zxid = field;
     char *end = NULL;
 
-    if (!migration->ctl->given[OPTION_ZXID]) {
+    *zxid = strtoull(use.text, &end, 0);
+    if (use.text[0] >= '0' && use.text[0] <= '9' && *end == '\0' && *zxid <= ZXID_ABOVE_MAX) {
         return true;
     }
-    migration->has_zxid = true;
-    migration->zxid = strtoull(text, &end, 0);
-    if (text[0] >= '0' && text[0] <= '9' && *end == '\0' && migration->zxid <= ZXID_ABOVE_MAX) {
-        return true;
-    }
-    (void)ctl_usage(migration->ctl, "'%s' is not a zxid, like 0x1200000042", text);
-    return false;
+    return BAD_USAGE(ctl, "'%s' is not a zxid, like 0x1200000042", use.text);
 }
 
 /* Parses `there` into migration->place, and `here` into `path`. `here` is the path in the ensemble. `there` is the
@@ -49,16 +35,16 @@ static enum ctl_exit take_places(struct migration *migration, const char *there,
                                  struct buffer *path)
 {
     struct ctl *ctl = migration->ctl;
-    bool has_files = ctl->given[OPTION_FILES];
+    bool has_files = migration->files_dir != NULL;
 
     if (!has_files && there == NULL) {
         return ctl_usage(ctl, "no ZooKeeper was given: name a server as zk://HOST:PORT/PATH, or "
                               "its data directory with --files");
     }
-    if (migration->may_be_stale && ctl->given[OPTION_CURRENT]) {
+    if (migration->may_be_stale && migration->must_be_current) {
         return ctl_usage(ctl, "--stale and --current exclude each other");
     }
-    if ((migration->may_be_stale || ctl->given[OPTION_CURRENT]) && !has_files) {
+    if ((migration->may_be_stale || migration->must_be_current) && !has_files) {
         return ctl_usage(ctl, "%s needs --files",
                          migration->may_be_stale ? "--stale" : "--current");
     }
@@ -66,8 +52,7 @@ static enum ctl_exit take_places(struct migration *migration, const char *there,
         return ctl_usage(ctl,
                          "--follow needs a running ZooKeeper and cannot be used with --dry-run");
     }
-    if ((!has_files && !migrate_place_parse(ctl, there, &migration->place)) ||
-        !take_zxid(migration)) {
+    if (!has_files && !migrate_place_parse(ctl, there, &migration->place)) {
         return CTL_USAGE;
     }
     if (here == NULL) {
@@ -89,12 +74,12 @@ static enum ctl_exit take_places(struct migration *migration, const char *there,
 static bool open_sides(struct migration *migration, struct migrate_side **out_zookeeper)
 {
     struct ctl *ctl = migration->ctl;
-    const char *dir = ctl->value[OPTION_FILES];
+    const char *dir = migration->files_dir;
 
     if (migration->imports && dir != NULL) {
         /* Load the files before connecting. The event loop does not run while the files are loaded. With large files,
          * an open connection would therefore miss its heartbeats and time out. */
-        *out_zookeeper = migrate_files_new(migration, dir, ctl->value[OPTION_LOGS]);
+        *out_zookeeper = migrate_files_new(migration, dir, migration->logs_dir);
         if (*out_zookeeper == NULL) {
             return false;
         }
@@ -132,12 +117,8 @@ static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const
 {
     struct migration migration = {
         .ctl = ctl,
-        .merge = ctl->given['m'],
-        .dry = ctl->given['n'],
         .imports = imports,
-        .follows = ctl->given[OPTION_FOLLOW],
-        .may_be_stale = ctl->given[OPTION_STALE],
-        .unreachable_ms_max = ctl->given[OPTION_FOLLOW] ? UNREACHABLE_MS : ctl->timeout_ms,
+        .has_zxid = imports && option_is_given(ctl, "zxid"),
         .ready = STAILQ_HEAD_INITIALIZER(migration.ready),
         .waiting = STAILQ_HEAD_INITIALIZER(migration.waiting),
     };
@@ -146,7 +127,11 @@ static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const
     struct buffer path = {0};
     enum ctl_exit code = CTL_FAILED;
 
-    if (migrate_auths_take(ctl, ctl->value[OPTION_AUTH_FILE], &migration.auths)) {
+    if (!OPTIONS_TAKE(ctl, &migration)) {
+        return CTL_USAGE;
+    }
+    migration.unreachable_ms_max = migration.follows ? UNREACHABLE_MS : ctl->timeout_ms;
+    if (migrate_auths_take(ctl, migration.auth_file, &migration.auths)) {
         code = take_places(&migration, there, here, &path);
     }
     if (code == CTL_OK && open_sides(&migration, &zookeeper) &&
@@ -181,30 +166,25 @@ static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const
 }
 
 /* True if the command has no argument, and no option besides these. */
-static bool has_only(const struct ctl *ctl, const char *letters)
+static bool has_only(const struct ctl *ctl, const char *const *names)
 {
-    for (const struct ctl_option *option = ctl->command->options; option->letter != 0; option++) {
-        if (ctl->given[(unsigned char)option->letter] && strchr(letters, option->letter) == NULL) {
-            return false;
-        }
-    }
-    return ctl->argc == 0;
+    return ctl->argc == 0 && option_given_besides(ctl, names) == NULL;
 }
 
 static enum ctl_exit run_import(struct ctl *ctl)
 {
-    if (ctl->given[OPTION_GIVE_UP]) {
-        if (!has_only(ctl, (const char[]){OPTION_GIVE_UP, 0})) {
+    if (option_is_given(ctl, "give-up")) {
+        if (!has_only(ctl, OPTION_NAMES("give-up"))) {
             return ctl_usage(ctl, "--give-up takes no source and no other option");
         }
         return migrate_give_up(ctl);
     }
-    if (ctl->given[OPTION_LAST_LOGGED]) {
-        if (!ctl->given[OPTION_FILES] ||
-            !has_only(ctl, (const char[]){OPTION_LAST_LOGGED, OPTION_FILES, OPTION_LOGS, 0})) {
+    if (option_is_given(ctl, "last-logged")) {
+        if (!option_is_given(ctl, "files") ||
+            !has_only(ctl, OPTION_NAMES("last-logged", "files", "logs"))) {
             return ctl_usage(ctl, "--last-logged needs --files, and takes only --logs besides");
         }
-        return migrate_print_position(ctl, ctl->value[OPTION_FILES], ctl->value[OPTION_LOGS]);
+        return migrate_print_position(ctl, option_text(ctl, "files"), option_text(ctl, "logs"));
     }
     return run(ctl, /* imports */ true, ctl->argc > 0 ? ctl->argv[0] : NULL,
                ctl->argc > 1 ? ctl->argv[1] : NULL);
@@ -214,22 +194,66 @@ static enum ctl_exit run_export(struct ctl *ctl)
 {
     const char *first = ctl->argc > 0 ? ctl->argv[0] : NULL;
 
-    if (ctl->argc < 2 && !ctl->given[OPTION_FILES]) {
+    if (ctl->argc < 2 && !option_is_given(ctl, "files")) {
         return run(ctl, /* imports */ false, first, NULL);
     }
     return run(ctl, /* imports */ false, ctl->argc > 1 ? ctl->argv[1] : NULL, first);
 }
 
-#define COMMON_OPTIONS                                                                   \
-    "      --auth-file FILE   log in to ZooKeeper with each line of this private\n"      \
-    "                         file, such as digest:USER:PASSWORD. Reading all ACLs\n"    \
-    "                         needs the permission a on every node, or the user super\n" \
-    "  -a, --auth SCHEME:PROOF\n"                                                        \
-    "                         the same for one line; can be repeated\n"                  \
-    "  -m, --merge            allow a target that is not empty: existing nodes get\n"    \
-    "                         the data and ACL of the source. Also resumes an\n"         \
-    "                         interrupted copy\n"                                        \
-    "  -n, --dry-run          read everything, change nothing\n"
+#define AUTH_FILE_OPTION                                                                           \
+    {                                                                                              \
+        "auth-file", 0, "FILE",                                                                    \
+            "log in to ZooKeeper with each line of this private file, such as "                    \
+            "digest:USER:PASSWORD. Reading all ACLs needs the permission a on every node, or the " \
+            "user super",                                                                          \
+            AS_TEXT(auth_file)                                                                     \
+    }
+#define AUTH_OPTION                                                            \
+    {                                                                          \
+        "auth", 'a', "SCHEME:PROOF", "the same for one line; can be repeated", \
+            AS_LIST(auths.items)                                               \
+    }
+#define MERGE_OPTION                                                                        \
+    {                                                                                       \
+        "merge", 'm', NULL,                                                                 \
+            "allow a target that is not empty: existing nodes get the data and ACL of the " \
+            "source. Also resumes an interrupted copy",                                     \
+            AS_FLAG(merge)                                                                  \
+    }
+#define DRY_RUN_OPTION                                                        \
+    {                                                                         \
+        "dry-run", 'n', NULL, "read everything, change nothing", AS_FLAG(dry) \
+    }
+
+static const struct option_row import_rows[] = {
+    AUTH_FILE_OPTION,
+    AUTH_OPTION,
+    MERGE_OPTION,
+    DRY_RUN_OPTION,
+    {"follow", 0, NULL,
+     "continue to copy changes and removals until the last client has left the source",
+     AS_FLAG(follows)},
+    {"give-up", 0, NULL,
+     "only open an ensemble that an unfinished import has closed; clients then see what was copied "
+     "so far",
+     NO_FIELD},
+    {"zxid", 0, "ZXID",
+     "the source's newest zxid, if it does not report one or its files have a lower one",
+     AS(take_zxid, uint64_t, zxid)},
+    {"files", 0, "DIR",
+     "read the files in DIR, the dataDir of a ZooKeeper server or a backup of it. The server may "
+     "be running, and no login is needed. The arguments are then [PATH [TARGET]]",
+     AS_TEXT(files_dir)},
+    {"logs", 0, "DIR", "the dataLogDir of that server, if it has one", AS_TEXT(logs_dir)},
+    {"last-logged", 0, NULL,
+     "only print how far the log of these files reaches; import from the server whose line sorts "
+     "last",
+     NO_FIELD},
+    {"stale", 0, NULL, "accept files that may lack changes, such as a backup without the log",
+     AS_FLAG(may_be_stale)},
+    {"current", 0, NULL, "refuse such files; this is the default", AS_FLAG(must_be_current)},
+    {0},
+};
 
 const struct command command_import = {
     .name = "import",
@@ -244,39 +268,24 @@ const struct command command_import = {
             "skipped too. Containers and times to live are recognized only with the\n"
             "option --files. After the import, ZooKeeper clients see zxids above those of the\n"
             "source. An import into an empty ensemble closes it to new ZooKeeper sessions\n"
-            "until the tree is copied. Needs root on the host of a replica.\n"
-            "\n" COMMON_OPTIONS
-            "      --follow           continue to copy changes and removals until the last\n"
-            "                         client has left the source\n"
-            "      --give-up          only open an ensemble that an unfinished import has\n"
-            "                         closed; clients then see what was copied so far\n"
-            "      --zxid ZXID        the source's newest zxid, if it does not report one or\n"
-            "                         its files have a lower one\n"
-            "      --files DIR        read the files in DIR, the dataDir of a ZooKeeper\n"
-            "                         server or a backup of it. The server may be running,\n"
-            "                         and no login is needed. The arguments are then\n"
-            "                         [PATH [TARGET]]\n"
-            "      --logs DIR         the dataLogDir of that server, if it has one\n"
-            "      --last-logged      only print how far the log of these files reaches;\n"
-            "                         import from the server whose line sorts last\n"
-            "      --stale            accept files that may lack changes, such as a backup\n"
-            "                         without the log\n"
-            "      --current          refuse such files; this is the default\n",
-    .options = {{'a', "auth", true},
-                {OPTION_AUTH_FILE, "auth-file", true},
-                {'m', "merge", false},
-                {'n', "dry-run", false},
-                {OPTION_FOLLOW, "follow", false},
-                {OPTION_GIVE_UP, "give-up", false},
-                {OPTION_ZXID, "zxid", true},
-                {OPTION_FILES, "files", true},
-                {OPTION_LOGS, "logs", true},
-                {OPTION_LAST_LOGGED, "last-logged", false},
-                {OPTION_STALE, "stale", false},
-                {OPTION_CURRENT, "current", false}},
-    .many = {'a'},
+            "until the tree is copied. Needs root on the host of a replica.\n",
+    .options = import_rows,
     .arguments_max = 2,
     .run = run_import,
+};
+
+static const struct option_row export_rows[] = {
+    AUTH_FILE_OPTION,
+    AUTH_OPTION,
+    MERGE_OPTION,
+    DRY_RUN_OPTION,
+    {"files", 0, "DIR",
+     "write a snapshot into the new directory DIR, which a ZooKeeper server can use as its "
+     "dataDir. The snapshot keeps versions and times. If no member has a client port, a snapshot "
+     "of / also keeps the sessions that came from ZooKeeper. The arguments are then [PATH "
+     "[TARGET]]",
+     AS_TEXT(files_dir)},
+    {0},
 };
 
 const struct command command_export = {
@@ -289,19 +298,8 @@ const struct command command_export = {
             "devices. Each node gets the ACL that quorumctl acl shows, so private files stay\n"
             "closed. Owners and attributes are not copied. A node above 1 MiB cannot be\n"
             "exported to a running ZooKeeper; it is reported and left out with everything\n"
-            "below it.\n"
-            "\n" COMMON_OPTIONS
-            "      --files DIR        write a snapshot into the new directory DIR, which a\n"
-            "                         ZooKeeper server can use as its dataDir. The snapshot\n"
-            "                         keeps versions and times. If no member has a client\n"
-            "                         port, a snapshot of / also keeps the sessions that came\n"
-            "                         from ZooKeeper. The arguments are then [PATH [TARGET]]\n",
-    .options = {{'a', "auth", true},
-                {OPTION_AUTH_FILE, "auth-file", true},
-                {'m', "merge", false},
-                {'n', "dry-run", false},
-                {OPTION_FILES, "files", true}},
-    .many = {'a'},
+            "below it.\n",
+    .options = export_rows,
     .arguments_max = 2,
     .run = run_export,
 };

@@ -20,11 +20,7 @@
 #include "common/host/parse.h"
 #include "fs/ctl/core/local/files.h"
 
-#define OPTION_NAME    1
-#define OPTION_REPLACE 2
-#define OWN_SERVER     "unix:" FAILOVER_SOCKET
-
-#define REFUSE(...) ((void)ctl_usage(__VA_ARGS__), false)
+#define OWN_SERVER "unix:" FAILOVER_SOCKET
 
 /* ---- arguments ---- */
 
@@ -56,15 +52,15 @@ static bool list_servers(struct join *join)
     bool fits = err == ERR_OK && count <= SERVERS_NAMED_MAX &&
                 files_format(join->servers, "%s", (const char *)list.data);
     buffer_done(&list);
-    return fits || REFUSE(join->ctl, "too many servers; the host learns the others by itself");
+    return fits || BAD_USAGE(join->ctl, "too many servers; the host learns the others by itself");
 }
 
 static bool take_servers(struct join *join, const char *text)
 {
     struct buffer error = {0};
-    bool is_valid =
-        servers_parse(text, &join->named, &error) == ERR_OK ||
-        REFUSE(join->ctl, "%s", error.len != 0 ? (const char *)error.data : err_text(ERR_MEMORY));
+    bool is_valid = servers_parse(text, &join->named, &error) == ERR_OK ||
+                    BAD_USAGE(join->ctl, "%s",
+                              error.len != 0 ? (const char *)error.data : err_text(ERR_MEMORY));
 
     buffer_done(&error);
     return is_valid && list_servers(join);
@@ -89,15 +85,15 @@ static bool take_mountpoint(struct join *join, const char *path)
     struct buffer real = {0};
 
     if (path[0] != '/') {
-        return REFUSE(join->ctl,
-                      "the mount point '%s' must begin with /; separate servers by commas", path);
+        return BAD_USAGE(
+            join->ctl, "the mount point '%s' must begin with /; separate servers by commas", path);
     }
     bool is_valid = ctl_real_path(path, &real) == ERR_OK && real.len > 1 &&
                     files_format(join->mountpoint, "%s", (const char *)real.data) &&
                     name_mount_file(join);
     buffer_done(&real);
     return is_valid ||
-           REFUSE(join->ctl, "'%s' cannot be a mount point; take one such as /mnt/q", path);
+           BAD_USAGE(join->ctl, "'%s' cannot be a mount point; take one such as /mnt/q", path);
 }
 
 static bool take_arguments(struct join *join)
@@ -105,17 +101,17 @@ static bool take_arguments(struct join *join)
     const struct ctl *ctl = join->ctl;
 
     if (ctl->is_ensemble_chosen || ctl->json) {
-        return REFUSE(ctl, "--server, --mount and --json do not apply to this command");
+        return BAD_USAGE(ctl, "--server, --mount and --json do not apply to this command");
     }
     if (join->name != NULL && !parse_is_key_name(join->name, strlen(join->name))) {
-        return REFUSE(ctl, "--name takes 1 to %u letters, digits and .-_@", KEY_NAME_BYTES_MAX);
+        return BAD_USAGE(ctl, "--name takes 1 to %u letters, digits and .-_@", KEY_NAME_BYTES_MAX);
     }
     if (!take_servers(join, ctl->argv[0]) ||
         (ctl->argc == 2 && !take_mountpoint(join, ctl->argv[1]))) {
         return false;
     }
     return (is_quotable(join->servers) && is_quotable(join->mountpoint)) ||
-           REFUSE(ctl, "a path must have no quotes, backslashes or control characters");
+           BAD_USAGE(ctl, "a path must have no quotes, backslashes or control characters");
 }
 
 /* ---- the steps ---- */
@@ -189,8 +185,8 @@ static bool join_under_lock(struct join *join)
 static enum ctl_exit run(struct ctl *ctl)
 {
     struct join join = {.ctl = ctl,
-                        .name = ctl->value[OPTION_NAME],
-                        .replaces = ctl->given[OPTION_REPLACE],
+                        .name = option_text(ctl, "name"),
+                        .replaces = option_is_given(ctl, "replace"),
                         .has_replica = failover_has_replica()};
     enum ctl_exit code = CTL_USAGE;
 
@@ -200,6 +196,14 @@ static enum ctl_exit run(struct ctl *ctl)
     servers_done(&join.named);
     return code;
 }
+
+static const struct option_row rows[] = {
+    {"name", 0, "NAME", "the name of this host's agents (default: the host name)", NO_FIELD},
+    {"replace", 0, NULL,
+     "replace the saved servers and key, and restart the mounts and agents; that stops their jobs",
+     NO_FIELD},
+    {0},
+};
 
 const struct command command_join = {
     .name = "join",
@@ -214,12 +218,8 @@ const struct command command_join = {
             "\n"
             "It succeeds only if the key works, the tree is mounted, and no mount has an\n"
             "earlier key. It overwrites no file and restarts nothing, so it is safe to run\n"
-            "again. Empty input stands for the saved key.\n"
-            "\n"
-            "      --name NAME        the name of this host's agents (default: the host name)\n"
-            "      --replace          replace the saved servers and key, and restart the\n"
-            "                         mounts and agents; that stops their jobs\n",
-    .options = {{OPTION_NAME, "name", true}, {OPTION_REPLACE, "replace", false}},
+            "again. Empty input stands for the saved key.\n",
+    .options = rows,
     .arguments_min = 1,
     .arguments_max = 2,
     .run = run,

@@ -26,6 +26,7 @@ struct watching {
     /* the first change since watching_follow that might lead the path elsewhere, or 0 */
     uint64_t turned_zxid;
 
+    bool is_recursive;
     bool once;
     bool started; /* a replica has reported the zxid at which the stream begins */
     enum err err; /* if not ERR_OK, the watch has ended with this error */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See watch_options.h. The keys of a watch file are the long options in the command's table, and `other_keys`.
+ * See watch_options.h. The keys of a watch file are the long options of `watch_option_rows`, and `other_keys`.
  */
 #include "fs/ctl/agent/watch/watch_options.h"
 
@@ -24,40 +24,34 @@
 #define OPTION_MS_MAX       86400000u              /* for all other times */
 #define STATE_VARIABLE      "QUORUMFS_WATCH_STATE" /* the unit's default for --state */
 
-enum {
-    KEY_PATH = WATCH_STATE + 1,
-    KEY_SERVER,
-    KEY_MOUNT,
-    KEY_KEY,
-    KEY_TIMEOUT,
+#define OPTIONS struct watch_options
+
+static const struct option_row other_keys[] = {
+    {"path", 0, "PATH", "", NO_FIELD},    {"server", 0, "ADDR", "", NO_FIELD},
+    {"mount", 0, "PATH", "", NO_FIELD},   {"key", 0, "FILE", "", NO_FIELD},
+    {"timeout", 0, "TIME", "", NO_FIELD}, {0},
 };
 
-static const struct ctl_option other_keys[] = {
-    {KEY_PATH, "path", true}, {KEY_SERVER, "server", true},   {KEY_MOUNT, "mount", true},
-    {KEY_KEY, "key", true},   {KEY_TIMEOUT, "timeout", true}, {0},
-};
+/* A relative path would depend on where the watch was started. */
+static const char *const absolute_keys[] = {"path", "install", "state", "values", NULL};
 
 static const char *const command_keys[] = {"check", "exec", "health", NULL};
-
-#define REFUSE(...) ((void)ctl_usage(__VA_ARGS__), false)
 
 /* ---- values ---- */
 
 /* Returns NULL if the user has chosen no name. */
-static const char *chosen_name(const struct ctl *ctl)
+static const char *chosen_name(const struct ctl *ctl, const struct watch_options *options)
 {
-    if (ctl->given[WATCH_NAME]) {
-        return ctl->value[WATCH_NAME];
+    if (options->name != NULL) {
+        return options->name;
     }
     return ctl->host_conf.problem[0] == '\0' ? ctl->host_conf.name : NULL;
 }
 
 /* Gets the host name for reports. This is the chosen name, or by default the system's host name. Invalid characters
  * in the system's name become '_'. Returns false if --name is invalid. */
-static bool take_host(const struct ctl *ctl, char host[static HOST_NAME_BYTES_MAX + 1])
+static bool take_host(const char *name, char host[static HOST_NAME_BYTES_MAX + 1])
 {
-    const char *name = chosen_name(ctl);
-
     if (name != NULL) {
         (void)snprintf(host, HOST_NAME_BYTES_MAX + 1, "%s", name);
     } else if (gethostname(host, HOST_NAME_BYTES_MAX + 1) != 0 || host[0] == '\0') {
@@ -85,6 +79,20 @@ static bool take_place(const char *given, char out[static PATH_MAX])
            files_format(out, "%s%s%.*s", cwd, is_absolute ? "" : "/", (int)len, given);
 }
 
+static bool take_install(const struct ctl *ctl, struct option_use use, void *field)
+{
+    return take_place(use.text, field) ||
+           BAD_USAGE(ctl, "--install takes a directory or a file, such as /etc/nginx");
+}
+
+static bool take_service(const struct ctl *ctl, struct option_use use, void *field)
+{
+    if (use.text[0] == '\0' || strpbrk(use.text, " \t,*?[") != NULL) {
+        return BAD_USAGE(ctl, "--service takes the name of one systemd unit");
+    }
+    return option_take_text(ctl, use, field);
+}
+
 /* `known` is the id that the host has for this name, or NULL. As for chown(1), a name comes before a number. */
 static bool take_id(const char *name, const uint32_t *known, uint32_t *out)
 {
@@ -97,50 +105,113 @@ static bool take_id(const char *name, const uint32_t *known, uint32_t *out)
     return true;
 }
 
-static bool take_owner(const struct ctl *ctl, const char *given, struct owner *out)
+static bool take_owner(const struct ctl *ctl, struct option_use use, void *field)
 {
+    struct owner *out = field;
+    const char *given = use.text;
     char name[LOGIN_NAME_MAX];
     const char *colon = strchr(given, ':');
 
     (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(given, ":"), given);
     const struct passwd *user = getpwnam(name);
     if (!take_id(name, user != NULL ? &user->pw_uid : NULL, &out->uid)) {
-        return REFUSE(ctl, "--owner takes USER[:GROUP], and this host has no user '%s'", name);
+        return BAD_USAGE(ctl, "--owner takes USER[:GROUP], and this host has no user '%s'", name);
     }
     const struct group *group = colon != NULL ? getgrnam(colon + 1) : NULL;
     out->gid = PERMISSIONS_NO_ID;
     if (colon != NULL && !take_id(colon + 1, group != NULL ? &group->gr_gid : NULL, &out->gid)) {
-        return REFUSE(ctl, "--owner takes USER[:GROUP], and this host has no group '%s'",
-                      colon + 1);
+        return BAD_USAGE(ctl, "--owner takes USER[:GROUP], and this host has no group '%s'",
+                         colon + 1);
     }
     return geteuid() == 0 || out->uid == geteuid() ||
-           REFUSE(ctl, "--owner: only root can give files to '%s'", name);
+           BAD_USAGE(ctl, "--owner: only root can give files to '%s'", name);
 }
 
-static bool take_rules(const struct ctl *ctl, struct host_rules *out)
+static bool take_permissions(const struct ctl *ctl, struct option_use use, void *field)
 {
-    const char *permissions = ctl->value[WATCH_PERMISSIONS];
-    const char *owner = ctl->value[WATCH_OWNER];
+    bool *keeps_permissions = field;
 
-    out->deletes = ctl->given[WATCH_DELETE];
-    out->has_owner = owner != NULL;
-    out->keeps_permissions = permissions == NULL || strcasecmp(permissions, "host") == 0;
-    if (permissions != NULL && !out->keeps_permissions && strcasecmp(permissions, "tree") != 0) {
-        return REFUSE(ctl, "--permissions takes 'host' or 'tree'");
-    }
-    if (out->has_owner && !out->keeps_permissions) {
-        return REFUSE(ctl, "--owner and --permissions tree exclude each other");
-    }
-    for (size_t i = ctl_values(ctl, WATCH_EXCLUDE, out->excludes); i-- > 0;) {
-        const char *pattern = out->excludes[i];
-        const char *comma = strchr(pattern, ',');
-        if (pattern[0] == '!' || (comma != NULL && (comma == pattern || comma[-1] != '\\'))) {
-            return REFUSE(ctl, "--exclude takes one pattern, without '!'; repeat it for more, and "
-                               "write '\\,' for a comma in a name");
-        }
-    }
-    return owner == NULL || take_owner(ctl, owner, &out->owner);
+    *keeps_permissions = strcasecmp(use.text, "host") == 0;
+    return *keeps_permissions || strcasecmp(use.text, "tree") == 0 ||
+           BAD_USAGE(ctl, "--permissions takes 'host' or 'tree'");
 }
+
+static bool take_exclude(const struct ctl *ctl, struct option_use use, void *field)
+{
+    const char *pattern = use.text;
+    const char *comma = strchr(pattern, ',');
+
+    if (pattern[0] == '!' || (comma != NULL && (comma == pattern || comma[-1] != '\\'))) {
+        return BAD_USAGE(ctl, "--exclude takes one pattern, without '!'; repeat it for more, and "
+                              "write '\\,' for a comma in a name");
+    }
+    return option_take_list(ctl, use, field);
+}
+
+const struct option_row watch_option_rows[] = {
+    {"recursive", 'r', NULL, "include everything below PATH", AS_FLAG(is_recursive)},
+    {"since", 's', "ZXID", "start after this entry instead of now",
+     AS_NUMBER(since_zxid, 0, UINT64_MAX - 1, "a zxid")},
+    {"once", 'o', NULL, "exit after the first change", AS_FLAG(once)},
+    {"exec", 'e', "CMD",
+     "instead of printing, run CMD with /bin/sh at the start (not with --once) and after each "
+     "change; it never runs twice at the same time",
+     AS_TEXT(exec)},
+    {"install", 0, "DIR",
+     "instead of printing, put the files into DIR; implies -r and --back. If PATH is a file, name "
+     "a file",
+     AS(take_install, char[PATH_MAX], place)},
+    {"delete", 0, NULL, "also remove the files in DIR that were never installed",
+     AS_FLAG(rules.deletes)},
+    {"permissions", 0, "WHO",
+     "'host' (the default) keeps the owners and modes in DIR; 'tree' installs those of the tree",
+     AS(take_permissions, bool, rules.keeps_permissions)},
+    {"owner", 0, "USER[:GROUP]", "give the installed files this local owner",
+     AS(take_owner, struct owner, rules.owner)},
+    {"exclude", 0, "PATTERN", "leave these names to the host; may be repeated",
+     AS(take_exclude, const char * [CTL_LIST_MAX + 1], rules.excludes), .repeats = true},
+    {"values", 0, "FILE",
+     "this host's own values for the templates; --install renders each X.qtmpl into X",
+     AS_TEXT(rules.values_file)},
+    {"dry-run", 0, NULL, "only list what --install would do to each file", AS_FLAG(is_dry_run)},
+    {"service", 0, "UNIT",
+     "reload this systemd unit, or start it if it has failed; with --exec, that command reloads it",
+     AS(take_service, const char *, service)},
+    {"restart", 0, NULL, "restart that unit instead, if its files have changed", AS_FLAG(restarts)},
+    {"health", 0, "CMD", "CMD must pass after each change, within --retry or 10 s",
+     AS_TEXT(health)},
+    {"health-interval", 0, "TIME", "repeat CMD and look for edits this often (default 5s)",
+     AS_DURATION(health_interval_ms, HEALTH_INTERVAL_MS_MIN, OPTION_MS_MAX)},
+    {"state", 0, "DIR",
+     "keep the rollback copy and the host's originals in DIR (default with --install: in "
+     "/var/lib/quorumfs-watch, or for a user in ~/.local/state/quorumfs-watch)",
+     AS_TEXT(state)},
+    {"file", 0, "FILE",
+     "read PATH and long options from lines such as 'path = /config/app' and 'install = /etc/app'",
+     AS_TEXT(watch_file)},
+    {"debounce", 'd', "MS",
+     "wait until nothing has changed for this many milliseconds, or for a TIME with a unit "
+     "(default 100); if changes keep coming, wait at most ten times as long",
+     AS_DURATION_MS(debounce_ms, 0, DEBOUNCE_MS_MAX)},
+    {"check", 'c', "CMD",
+     "run CMD first; if it does not exit with 0, this version of the data is skipped",
+     AS_TEXT(check)},
+    {"back", 0, NULL, "if the command fails, run it again with the last state that worked",
+     AS_FLAG(goes_back)},
+    {"retry", 0, "TIME",
+     "repeat a failed command for this long, with growing pauses, before it counts as failed",
+     AS_DURATION(retry_ms, 0, OPTION_MS_MAX)},
+    {"command-timeout", 0, "TIME",
+     "kill a check or command that runs longer; it then fails with status 124",
+     AS_DURATION(timeout_ms, 1, OPTION_MS_MAX)},
+    {"splay", 0, "TIME", "after a change, wait a random time of up to TIME",
+     AS_DURATION(splay_ms, 0, OPTION_MS_MAX)},
+    {"name", 0, "NAME", "report under this name (default: the host name)", AS_TEXT(name)},
+    {"no-copy", 0, NULL, "with -r, make no copy for QUORUMFS_DIR", AS_FLAG(may_roll_back)},
+    {0},
+};
+
+/* ---- the options together ---- */
 
 /* The host's full path would match nothing, and so protect nothing. */
 static bool excludes_full_path(const struct watch_options *options)
@@ -192,64 +263,52 @@ static bool is_inside_place(const struct watch_options *options, const char *giv
     return false;
 }
 
-/* Checks each value by itself. */
-static bool take_values(const struct ctl *ctl, struct watch_options *out)
+/* Called after each line of a file too, so that an error names its line. */
+static bool check_values(const struct ctl *ctl, struct watch_options *out)
 {
-    const char *const *value = ctl->value;
-    const char *service = value[WATCH_SERVICE];
-
-    if (!take_host(ctl, out->host)) {
-        return REFUSE(ctl,
-                      "--name takes 1 to %u bytes without blanks, commas or control characters",
-                      HOST_NAME_BYTES_MAX);
+    if (!take_host(chosen_name(ctl, out), out->host)) {
+        return BAD_USAGE(ctl,
+                         "--name takes 1 to %u bytes without blanks, commas or control characters",
+                         HOST_NAME_BYTES_MAX);
     }
-    if (value[WATCH_INSTALL] != NULL && !take_place(value[WATCH_INSTALL], out->place)) {
-        return REFUSE(ctl, "--install takes a directory or a file, such as /etc/nginx");
+    out->rules.has_owner = option_is_given(ctl, "owner");
+    if (out->rules.has_owner && !out->rules.keeps_permissions) {
+        return BAD_USAGE(ctl, "--owner and --permissions tree exclude each other");
     }
-    if (service != NULL && (service[0] == '\0' || strpbrk(service, " \t,*?[") != NULL)) {
-        return REFUSE(ctl, "--service takes the name of one systemd unit");
-    }
-    return take_rules(ctl, &out->rules) &&
-           ctl_number(ctl, 's', 0, UINT64_MAX - 1, &out->since_zxid, "a zxid") &&
-           ctl_duration(ctl, value['d'], 1, 0, DEBOUNCE_MS_MAX, &out->debounce_ms) &&
-           ctl_duration(ctl, value[WATCH_SPLAY], SECOND_MS, 0, OPTION_MS_MAX, &out->splay_ms) &&
-           ctl_duration(ctl, value[WATCH_COMMAND_TIMEOUT], SECOND_MS, 1, OPTION_MS_MAX,
-                        &out->timeout_ms) &&
-           ctl_duration(ctl, value[WATCH_RETRY], SECOND_MS, 0, OPTION_MS_MAX, &out->retry_ms) &&
-           ctl_duration(ctl, value[WATCH_HEALTH_INTERVAL], SECOND_MS, HEALTH_INTERVAL_MS_MIN,
-                        OPTION_MS_MAX, &out->health_interval_ms);
+    return true;
 }
 
 /* Returns why the options do not fit together, or NULL. */
 static const char *find_conflict(const struct ctl *ctl, const struct watch_options *options)
 {
-    const bool *given = ctl->given;
+    const struct host_rules *rules = &options->rules;
+    bool installs = options->install != NULL;
 
     if (options->path == NULL) {
-        return given[WATCH_FILE] ? "the file ends without a line such as 'path = /config/app'"
-                                 : "PATH needed";
+        return options->watch_file != NULL
+                   ? "the file ends without a line such as 'path = /config/app'"
+                   : "PATH needed";
     }
-    if (given[WATCH_DELETE] && !given[WATCH_INSTALL]) {
+    if (rules->deletes && !installs) {
         return "--delete requires --install";
     }
-    if ((given[WATCH_OWNER] || given[WATCH_EXCLUDE] || given[WATCH_DRY_RUN]) &&
-        !given[WATCH_INSTALL]) {
+    if ((rules->has_owner || rules->excludes[0] != NULL || options->is_dry_run) && !installs) {
         return "--owner, --exclude and --dry-run require --install";
     }
-    if (given[WATCH_VALUES] && !given[WATCH_INSTALL]) {
+    if (rules->values_file != NULL && !installs) {
         return "--values requires --install";
     }
-    if (given[WATCH_VALUES] && is_inside_place(options, options->rules.values_file)) {
+    if (rules->values_file != NULL && is_inside_place(options, rules->values_file)) {
         return "the file of --values is inside --install, where a deploy could replace it; move it "
                "out of that directory";
     }
-    if (given[WATCH_INSTALL] && template_result_len(options->path) != 0) {
+    if (installs && template_result_len(options->path) != 0) {
         return "give a template with its directory, such as /config/app/app.conf.qtmpl";
     }
     if (excludes_full_path(options)) {
         return "--exclude patterns are relative to the --install directory; remove that prefix";
     }
-    if (given[WATCH_NO_COPY] && given[WATCH_INSTALL]) {
+    if (options->may_roll_back && installs) {
         return "--install needs the copy that --no-copy leaves out";
     }
     if (options->restarts && options->service == NULL) {
@@ -261,17 +320,17 @@ static const char *find_conflict(const struct ctl *ctl, const struct watch_optio
     if (options->reloads) {
         return NULL;
     }
-    if (given[WATCH_FILE]) {
+    if (options->watch_file != NULL) {
         return "the file ends with nothing to do: add 'install', 'service' or 'exec'";
     }
-    if (given['c'] || given['d']) {
+    if (option_is_any_given(ctl, OPTION_NAMES("check", "debounce"))) {
         return "--check and --debounce require --exec, --install or --service";
     }
-    if (given[WATCH_BACK] || given[WATCH_SPLAY] || given[WATCH_NAME] || given[WATCH_NO_COPY]) {
+    if (option_is_any_given(ctl, OPTION_NAMES("back", "splay", "name", "no-copy"))) {
         return "--back, --splay, --name and --no-copy require --exec, --install or --service";
     }
-    if (given[WATCH_HEALTH] || given[WATCH_HEALTH_INTERVAL] || given[WATCH_STATE] ||
-        given[WATCH_COMMAND_TIMEOUT] || given[WATCH_RETRY]) {
+    if (option_is_any_given(
+            ctl, OPTION_NAMES("health", "health-interval", "state", "command-timeout", "retry"))) {
         return "--health, --health-interval, --state, --command-timeout and --retry require "
                "--exec, --install or --service";
     }
@@ -293,8 +352,8 @@ static void take_template(struct watch_options *out)
 /* Only root can write the state of a unit. */
 static bool take_default_state(const struct ctl *ctl, struct watch_options *out)
 {
-    const char *file = ctl->value[WATCH_FILE];
-    bool is_dry = ctl->given[WATCH_DRY_RUN];
+    const char *file = out->watch_file;
+    bool is_dry = out->is_dry_run;
     bool may_be_unit = file != NULL && (geteuid() == 0 || is_dry);
 
     if (out->install == NULL || out->state != NULL) {
@@ -305,45 +364,51 @@ static bool take_default_state(const struct ctl *ctl, struct watch_options *out)
         out->state = out->default_state;
         return true;
     }
-    return is_dry || REFUSE(ctl, "--install saves the files that it replaces, but this user has no "
-                                 "home directory: name a lasting directory with --state");
+    return is_dry ||
+           BAD_USAGE(ctl, "--install saves the files that it replaces, but this user has no "
+                          "home directory: name a lasting directory with --state");
 }
 
 static bool combine(struct ctl *ctl, struct watch_options *out)
 {
-    bool installs = ctl->given[WATCH_INSTALL];
+    bool installs = option_is_given(ctl, "install");
 
-    ctl->given['r'] = ctl->given['r'] || installs;
-    ctl->host = chosen_name(ctl);
-    out->path = ctl->argc != 0 ? ctl->argv[0] : ctl->value[KEY_PATH];
+    ctl->host = chosen_name(ctl, out);
+    if (ctl->argc != 0) {
+        out->path = ctl->argv[0];
+    }
     if (installs) {
+        out->install = out->place;
+        out->is_recursive = true;
+        out->goes_back = true;
         take_template(out);
     }
-    out->exec = ctl->value['e'];
-    out->check = ctl->value['c'];
-    out->health = ctl->value[WATCH_HEALTH];
-    out->service = ctl->value[WATCH_SERVICE];
-    out->state = ctl->given[WATCH_STATE] ? ctl->value[WATCH_STATE] : getenv(STATE_VARIABLE);
+    if (out->state == NULL) {
+        out->state = getenv(STATE_VARIABLE);
+    }
     out->rules.host = out->host;
-    out->rules.values_file = ctl->value[WATCH_VALUES];
-    out->install = installs ? out->place : NULL;
     out->reloads = installs || out->exec != NULL || out->service != NULL;
-    out->may_roll_back = ctl->given[WATCH_NO_COPY];
-    out->copies = ctl->given['r'] && !out->may_roll_back;
-    out->has_retry = ctl->given[WATCH_RETRY];
-    out->restarts = ctl->given[WATCH_RESTART];
-    out->goes_back = ctl->given[WATCH_BACK] || installs;
-    out->is_daemon = ctl->given[WATCH_FILE] || out->state != NULL;
+    out->copies = out->is_recursive && !out->may_roll_back;
+    out->has_retry = option_is_given(ctl, "retry");
+    out->is_daemon = out->watch_file != NULL || out->state != NULL;
     (void)unsetenv(STATE_VARIABLE); /* A command may start another watch. */
 
     const char *conflict = find_conflict(ctl, out);
     if (conflict != NULL) {
-        return REFUSE(ctl, "%s", conflict);
+        return BAD_USAGE(ctl, "%s", conflict);
     }
     return take_default_state(ctl, out);
 }
 
 /* ---- the file ---- */
+
+static bool is_among(const char *name, const char *const *names)
+{
+    while (*names != NULL && strcmp(*names, name) != 0) {
+        names++;
+    }
+    return *names != NULL;
+}
 
 /* The keys of quorumd.conf have underscores where options have hyphens. */
 static bool is_key_of(const char *key, const char *option)
@@ -355,83 +420,101 @@ static bool is_key_of(const char *key, const char *option)
     return *key == '\0' && *option == '\0';
 }
 
-static const struct ctl_option *find_in(const struct ctl_option *options, struct nearest *key)
+static const struct option_row *find_in(const struct option_row *row, struct nearest *key)
 {
-    for (; options->letter != 0; options++) {
-        if (options->letter == WATCH_FILE || options->letter == WATCH_DRY_RUN) {
+    for (; row->help != NULL; row++) {
+        if (is_among(row->name, OPTION_NAMES("file", "dry-run"))) {
             continue;
         }
-        if (is_key_of(key->word, options->long_name)) {
-            return options;
+        if (is_key_of(key->word, row->name)) {
+            return row;
         }
-        nearest_offer(key, options->long_name);
+        nearest_offer(key, row->name);
     }
     return NULL;
 }
 
-static bool take_connection(struct ctl *ctl, int key, const char *value)
+/* The names of the keys that the file has had so far, and then NULL. */
+struct seen_keys {
+    const char *names[CTL_OPTIONS_MAX + sizeof other_keys / sizeof other_keys[0]];
+    size_t count;
+};
+
+static bool take_other_key(struct ctl *ctl, const char *key, const char *value,
+                           const struct seen_keys *seen, struct watch_options *out)
 {
-    if (key == KEY_SERVER || key == KEY_MOUNT) {
-        if (ctl->given[KEY_SERVER] && ctl->given[KEY_MOUNT]) {
-            return REFUSE(ctl, "give either 'server' or 'mount'");
-        }
-        if (ctl->is_ensemble_chosen) {
-            return true;
-        }
-        ctl->mount = key == KEY_MOUNT ? value : NULL;
-        return key == KEY_MOUNT || ctl_take_servers(ctl, value);
+    if (strcmp(key, "path") == 0) {
+        out->path = value;
+        return true;
     }
-    if (key == KEY_KEY && !ctl->key_given) {
-        ctl->key_file = value;
-        ctl->key_given = true;
+    if (strcmp(key, "timeout") == 0) {
+        return ctl->timeout_given || ctl_take_timeout(ctl, value);
     }
-    return key != KEY_TIMEOUT || ctl->timeout_given || ctl_take_timeout(ctl, value);
+    if (strcmp(key, "key") == 0) {
+        if (!ctl->key_given) {
+            ctl->key_file = value;
+            ctl->key_given = true;
+        }
+        return true;
+    }
+    if (is_among("server", seen->names) && is_among("mount", seen->names)) {
+        return BAD_USAGE(ctl, "give either 'server' or 'mount'");
+    }
+    if (ctl->is_ensemble_chosen) {
+        return true;
+    }
+    ctl->mount = strcmp(key, "mount") == 0 ? value : NULL;
+    return ctl->mount != NULL || ctl_take_servers(ctl, value);
 }
 
-static bool add_exclude(struct ctl *ctl, const char *pattern)
+/* The command line wins, but its patterns and those of the file add up. */
+static bool take_option(struct ctl *ctl, struct option_use use, struct watch_options *out)
 {
-    if (ctl->list_count == CTL_LIST_MAX) {
-        return REFUSE(ctl, "'exclude' is given more than %u times; use wildcards", CTL_LIST_MAX);
+    const char *values[CTL_LIST_MAX];
+    size_t count = option_values(ctl, use.row, values);
+
+    if (count != 0 && !use.row->repeats) {
+        return true;
     }
-    ctl->list_letters[ctl->list_count] = WATCH_EXCLUDE;
-    ctl->list[ctl->list_count++] = pattern;
-    return true;
+    if (count == CTL_LIST_MAX) {
+        return BAD_USAGE(ctl, "'%s' is given more than %u times; use wildcards", use.row->name,
+                         CTL_LIST_MAX);
+    }
+    ARRAY_APPEND(&ctl->given, use);
+    return option_take(ctl, use, out) && check_values(ctl, out);
 }
 
-/* `seen` is indexed like ctl->given. */
-static bool take_line(struct ctl *ctl, const struct ini_line *line, bool *seen)
+static bool take_line(struct ctl *ctl, const struct ini_line *line, struct seen_keys *seen,
+                      struct watch_options *out)
 {
     if (line->section != NULL) {
-        return REFUSE(ctl, "a watch file has no sections");
+        return BAD_USAGE(ctl, "a watch file has no sections");
     }
     struct nearest key = {.word = line->key};
-    const struct ctl_option *option = find_in(ctl->command->options, &key);
-    if (option == NULL && (option = find_in(other_keys, &key)) == NULL) {
-        return REFUSE(ctl, "unknown key '%s'%s", line->key, nearest_hint(&key).text);
+    const struct option_row *row = find_in(watch_option_rows, &key);
+    bool is_option = row != NULL;
+    if (!is_option && (row = find_in(other_keys, &key)) == NULL) {
+        return BAD_USAGE(ctl, "unknown key '%s'%s", line->key, nearest_hint(&key).text);
     }
-    int id = (unsigned char)option->letter;
-    bool is_true = strcasecmp(line->value, "true") == 0;
-    if (seen[id] && id != WATCH_EXCLUDE) {
-        return REFUSE(ctl, "'%s' is given twice", line->key);
+    if (!is_among(row->name, seen->names)) {
+        seen->names[seen->count++] = row->name;
+    } else if (!row->repeats) {
+        return BAD_USAGE(ctl, "'%s' is given twice", line->key);
     }
-    seen[id] = true;
     if (line->value[0] == '\0') {
-        return REFUSE(ctl, "'%s' has no value", line->key);
+        return BAD_USAGE(ctl, "'%s' has no value", line->key);
     }
-    if (!option->has_value && !is_true && strcasecmp(line->value, "false") != 0) {
-        return REFUSE(ctl, "'%s' must be true or false", line->key);
+    if (row->value_name == NULL && strcasecmp(line->value, "true") != 0) {
+        return strcasecmp(line->value, "false") == 0 ||
+               BAD_USAGE(ctl, "'%s' must be true or false", line->key);
     }
-    /* A relative path would depend on where the watch was started. */
-    if ((id == KEY_PATH || id == WATCH_INSTALL || id == WATCH_STATE || id == WATCH_VALUES) &&
-        line->value[0] != '/') {
-        return REFUSE(ctl, "'%s' must begin with /", line->key);
+    if (is_among(row->name, absolute_keys) && line->value[0] != '/') {
+        return BAD_USAGE(ctl, "'%s' must begin with /", line->key);
     }
-    if (!ctl->given[id]) {
-        ctl->given[id] = option->has_value || is_true;
-        ctl->value[id] = line->value;
+    if (is_option) {
+        return take_option(ctl, (struct option_use){row, line->value}, out);
     }
-    return id == WATCH_EXCLUDE ? add_exclude(ctl, line->value)
-                               : take_connection(ctl, id, line->value);
+    return take_other_key(ctl, row->name, line->value, seen, out);
 }
 
 static bool take_file(struct ctl *ctl, struct watch_options *out)
@@ -439,18 +522,18 @@ static bool take_file(struct ctl *ctl, struct watch_options *out)
     struct ini *file = &out->file;
     struct ini_line line;
     struct buffer error = {0};
-    bool seen[sizeof ctl->given] = {false};
-    enum err err = ini_read(ctl->value[WATCH_FILE], /* is_secret */ false, file, &error);
+    struct seen_keys seen = {.count = 0};
+    enum err err = ini_read(out->watch_file, /* is_secret */ false, file, &error);
     bool is_valid = err == ERR_OK;
 
     file->verbatim_keys = command_keys;
-    ctl->options_file = ctl->value[WATCH_FILE];
+    ctl->options_file = out->watch_file;
     ctl->options_line = &file->line;
     while (is_valid && ini_next(file, &line, &error)) {
-        is_valid = take_line(ctl, &line, seen) && take_values(ctl, out);
+        is_valid = take_line(ctl, &line, &seen, out);
     }
     if (err != ERR_OK || error.len != 0) {
-        is_valid = REFUSE(ctl, "%s", error.len != 0 ? (const char *)error.data : err_text(err));
+        is_valid = BAD_USAGE(ctl, "%s", error.len != 0 ? (const char *)error.data : err_text(err));
     }
     buffer_done(&error);
     return is_valid;
@@ -460,18 +543,19 @@ static bool take_file(struct ctl *ctl, struct watch_options *out)
 static bool check_host_conf(const struct ctl *ctl, const struct watch_options *options)
 {
     bool has_servers = ctl->is_ensemble_chosen || ctl->mount != NULL;
-    bool needs_file = options->reloads && !(has_servers && ctl->given[WATCH_NAME]);
+    bool needs_file = options->reloads && !(has_servers && options->name != NULL);
 
     return !needs_file || ctl->host_conf.problem[0] == '\0' ||
-           REFUSE(ctl, "%s", ctl->host_conf.problem);
+           BAD_USAGE(ctl, "%s", ctl->host_conf.problem);
 }
 
 bool watch_options_take(struct ctl *ctl, struct watch_options *out)
 {
     *out = (struct watch_options){.debounce_ms = DEBOUNCE_MS_DEFAULT,
-                                  .health_interval_ms = HEALTH_INTERVAL_MS_DEFAULT};
-    bool is_valid = take_values(ctl, out) && (!ctl->given[WATCH_FILE] || take_file(ctl, out)) &&
-                    combine(ctl, out);
+                                  .health_interval_ms = HEALTH_INTERVAL_MS_DEFAULT,
+                                  .rules.keeps_permissions = true};
+    bool is_valid = OPTIONS_TAKE(ctl, out) && check_values(ctl, out) &&
+                    (out->watch_file == NULL || take_file(ctl, out)) && combine(ctl, out);
 
     ctl->options_file = NULL;
     return is_valid && check_host_conf(ctl, out);

@@ -8,39 +8,20 @@
 #include "fs/ctl/agent/install/incoming.h"
 #include "fs/ctl/core/ctl.h"
 
-/* The ids of the options that have no short form. */
-enum {
-    WATCH_BACK = 1,
-    WATCH_SPLAY,
-    WATCH_NAME,
-    WATCH_NO_COPY,
-    WATCH_COMMAND_TIMEOUT,
-    WATCH_RETRY,
-    WATCH_FILE,
-    WATCH_INSTALL,
-    WATCH_DELETE,
-    WATCH_SERVICE,
-    WATCH_RESTART,
-    WATCH_HEALTH,
-    WATCH_HEALTH_INTERVAL,
-    WATCH_PERMISSIONS,
-    WATCH_OWNER,
-    WATCH_EXCLUDE,
-    WATCH_VALUES,
-    WATCH_DRY_RUN,
-    WATCH_STATE,
-};
-
 /* A text that was not given is NULL. */
 struct watch_options {
     const char *path;
+    const char *watch_file; /* --file */
     uint64_t since_zxid;
+    bool is_recursive;
+    bool once;
     /* --exec, --install or --service; otherwise the watch prints, and the rest is unused */
     bool reloads;
     const char *exec;
     const char *check;
     const char *health;
     const char *service;
+    const char *name;    /* --name */
     const char *state;   /* with `install`, NULL only in a dry run */
     const char *install; /* absolute, without a slash at the end */
     uint64_t debounce_ms;
@@ -55,7 +36,8 @@ struct watch_options {
     bool has_retry;    /* --retry was given */
     bool restarts;     /* --restart */
     bool goes_back;    /* --back */
-    bool is_daemon;    /* the watch has a file or names a state, as under its unit */
+    bool is_dry_run;
+    bool is_daemon; /* the watch has a file or names a state, as under its unit */
     char host[HOST_NAME_BYTES_MAX + 1];
 
     /* The texts, also those of struct ctl, point into these. */
@@ -64,6 +46,8 @@ struct watch_options {
     char template_dir[PATH_MAX];
     char default_state[PATH_MAX];
 };
+
+extern const struct option_row watch_option_rows[];
 
 /* Reads the options. Enters those of the watch file into `ctl`, unless the command line has them. On failure, prints an
  * error and returns false. Call watch_options_done in any case. */

@@ -134,8 +134,8 @@ static enum err watch_target(struct watching *watching, uint64_t since_zxid)
         options_for(watching, (const char *)ctl->path.data, since_zxid);
     struct client_watch *watch = NULL;
 
-    options.recursive = ctl->given['r'];
-    options.has_since = watching->watch != NULL || ctl->given['s'];
+    options.recursive = watching->is_recursive;
+    options.has_since = watching->watch != NULL || option_is_given(ctl, "since");
     options.changes = on_changes;
     options.gap = on_gap;
     options.progress = on_progress;

@@ -12,7 +12,6 @@
 #include "fs/ctl/core/secrets.h"
 #include "fs/ctl/core/subtree.h"
 
-#define TO           3 /* id of --to, which has no short option */
 #define EXIT_DIFFERS CTL_FAILED
 #define EXIT_TROUBLE CTL_USAGE /* as diff(1) */
 
@@ -33,6 +32,8 @@ struct comparison {
     bool differs;
     bool is_reported; /* the error that ends the comparison is already on stderr */
 };
+
+#define OPTIONS struct comparison
 
 /* ---- one path ---- */
 
@@ -134,7 +135,7 @@ static enum err compare_xattrs(struct comparison *comparison)
 
 static bool is_brief(const struct comparison *comparison)
 {
-    return comparison->paths != NULL || comparison->ctl->given['q'];
+    return comparison->paths != NULL || option_is_given(comparison->ctl, "brief");
 }
 
 static enum err compare_data(struct comparison *comparison)
@@ -262,11 +263,10 @@ static enum ctl_exit run(struct ctl *ctl)
 {
     struct comparison comparison = {.ctl = ctl};
 
-    if (!ctl->given[MOMENT_AT]) {
+    if (!option_is_given(ctl, "at")) {
         return ctl_usage(ctl, "missing --at WHEN, the point in time to compare with");
     }
-    if (!moment_parse(ctl, MOMENT_AT, &comparison.sides[0].moment) ||
-        !moment_parse(ctl, TO, &comparison.sides[1].moment)) {
+    if (!OPTIONS_TAKE(ctl, &comparison)) {
         return CTL_USAGE;
     }
     if (!ctl_open(ctl, ctl->argv[0], /* session */ false)) {
@@ -284,6 +284,14 @@ static enum ctl_exit run(struct ctl *ctl)
     return code;
 }
 
+static const struct option_row rows[] = {
+    MOMENT_OPTION(sides[0].moment),
+    {"to", 0, "WHEN", "compare with this version instead of the current one",
+     AS_MOMENT(sides[1].moment)},
+    {"brief", 'q', NULL, "only name the files whose data differs", NO_FIELD},
+    {0},
+};
+
 const struct command command_diff = {
     .name = "diff",
     .arguments = "--at WHEN PATH",
@@ -291,11 +299,8 @@ const struct command command_diff = {
     .help = "Compare PATH, a file or a directory, as it was at WHEN with its current state.\n"
             "Data is compared by diff -u. A separate line names each node that was created or\n"
             "removed, or whose kind, mode, owner, ACL or extended attributes differ.\n"
-            "Exit status: 0 no difference, 1 differences, 2 an error.\n"
-            "\n" MOMENT_HELP
-            "      --to WHEN          compare with this version instead of the current one\n"
-            "  -q, --brief            only name the files whose data differs\n",
-    .options = {MOMENT_OPTION, {TO, "to", true}, {'q', "brief", false}},
+            "Exit status: 0 no difference, 1 differences, 2 an error.\n",
+    .options = rows,
     .arguments_min = 1,
     .arguments_max = 1,
     .failed = EXIT_TROUBLE,

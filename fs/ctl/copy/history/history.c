@@ -18,12 +18,7 @@
 #define SAMPLE_MAX 1000u /* number of recent changes that are searched for the busiest path */
 #define SAMPLE_MIN 100u  /* below this many changes, no busiest path is reported */
 
-enum {
-    NONE = 1, /* ids of the options that have no short form */
-    INHERIT,
-    FORGET,
-    CREATE,
-};
+#define OPTIONS Wire__HistoryOp
 
 /* The path with the most changes in a sample. */
 struct busiest {
@@ -133,34 +128,35 @@ static enum err show(struct ctl *ctl)
 
 /* ---- setting ---- */
 
+static bool take_keep(const struct ctl *ctl, struct option_use use, void *field)
+{
+    return parse_duration(use.text, /* unit_ms */ 0, 1000, HISTORY_KEEP_MS_MAX, field) == ERR_OK ||
+           BAD_USAGE(ctl, "'%s' is not a duration such as 90m, 12h or 30d (at most 100 years)",
+                     use.text);
+}
+
 static enum ctl_exit take_options(const struct ctl *ctl, Wire__HistoryOp *out, bool *out_sets)
 {
-    const bool *given = ctl->given;
-    int actions =
-        (given['k'] || given['b'] || given[CREATE]) + given[NONE] + given[INHERIT] + given[FORGET];
+    int actions = option_is_any_given(ctl, OPTION_NAMES("keep", "bytes", "create")) +
+                  option_is_given(ctl, "none") + option_is_given(ctl, "inherit") +
+                  option_is_given(ctl, "forget");
 
     *out_sets = actions != 0;
     if (actions > 1) {
         return ctl_usage(ctl,
                          "--none, --inherit and --forget cannot be combined with other options");
     }
-    if (actions == 0 && given['f']) {
+    if (actions == 0 && option_is_given(ctl, "force")) {
         return ctl_usage(ctl, "--force needs an option that changes the setting");
     }
-    if (given['k'] && parse_duration(ctl->value['k'], /* unit_ms */ 0, 1000, HISTORY_KEEP_MS_MAX,
-                                     &out->keep_ms) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a duration such as 90m, 12h or 30d (at most 100 years)",
-                         ctl->value['k']);
+    if (!OPTIONS_TAKE(ctl, out)) {
+        return CTL_USAGE;
     }
-    if (given['b'] && parse_bytes(ctl->value['b'], 1, UINT64_MAX, &out->bytes_max) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of bytes above 0, such as 500M or 1G",
-                         ctl->value['b']);
-    }
-    if (given[NONE]) {
+    if (option_is_given(ctl, "none")) {
         out->action = WIRE__HISTORY_ACTION__HISTORY_NONE;
-    } else if (given[INHERIT]) {
+    } else if (option_is_given(ctl, "inherit")) {
         out->action = WIRE__HISTORY_ACTION__HISTORY_INHERIT;
-    } else if (given[FORGET]) {
+    } else if (option_is_given(ctl, "forget")) {
         out->action = WIRE__HISTORY_ACTION__HISTORY_FORGET;
     }
     return CTL_OK;
@@ -232,10 +228,10 @@ static enum err changes_history(struct ctl *ctl, const Wire__History *before, bo
     Wire__Answer *above = NULL;
 
     *out = false;
-    if (!is_on(before) || ctl->given[NONE] || ctl->given[FORGET]) {
+    if (!is_on(before) || option_is_given(ctl, "none") || option_is_given(ctl, "forget")) {
         return ERR_OK;
     }
-    if (!ctl->given[INHERIT]) {
+    if (!option_is_given(ctl, "inherit")) {
         *out = is_inherited(ctl, before);
         return ERR_OK;
     }
@@ -252,8 +248,8 @@ static enum err changes_history(struct ctl *ctl, const Wire__History *before, bo
  * history frees only its oldest changes. */
 static enum err leaves_versions_behind(struct ctl *ctl, const Wire__History *before, bool *out)
 {
-    *out =
-        is_on(before) && is_inherited(ctl, before) && !ctl->given[INHERIT] && !ctl->given[FORGET];
+    *out = is_on(before) && is_inherited(ctl, before) && !option_is_given(ctl, "inherit") &&
+           !option_is_given(ctl, "forget");
     return *out ? has_versions(ctl, out) : ERR_OK;
 }
 
@@ -275,7 +271,7 @@ static enum ctl_exit check_loss(struct ctl *ctl, const Wire__History *before)
     if (err == ERR_OK && !subtree_is_dir(&(struct subtree_node){.attr = attr})) {
         return refused(ctl, argument, ERR_NOT_DIR);
     }
-    if (ctl->given[INHERIT]) {
+    if (option_is_given(ctl, "inherit")) {
         return ctl_fail_because(ctl, argument, ERR_HAS_HISTORY,
                                 "its earlier versions cannot move into the history above it, and "
                                 "would be dropped; change its limits instead, or use --force");
@@ -355,7 +351,7 @@ static struct loss find_loss(struct ctl *ctl, const Wire__History *before, const
     if (!is_on(before)) {
         return (struct loss){.before = NULL};
     }
-    if (now == NULL || now->none || now->ino != before->ino || ctl->given[FORGET]) {
+    if (now == NULL || now->none || now->ino != before->ino || option_is_given(ctl, "forget")) {
         return (struct loss){.before = before, .is_all = true};
     }
     /* The leader drops the changes that are too old a little later. */
@@ -440,18 +436,23 @@ static enum ctl_exit run(struct ctl *ctl)
     }
     Wire__Answer *before = NULL;
     enum err err = ctl_fetch(ctl, REQUEST_HISTORY_READ(AT_TARGET(ctl)), &before);
-    if (before == NULL || (err != ERR_OK && err != ERR_NO_HISTORY && !ctl->given[CREATE])) {
+    if (before == NULL ||
+        (err != ERR_OK && err != ERR_NO_HISTORY && !option_is_given(ctl, "create"))) {
         return refused(ctl, ctl->argv[0], err);
     }
-    if (!ctl->given['f'] && (check_loss(ctl, before->history) != CTL_OK ||
-                             check_limits(ctl, before->history, request->op->history) != CTL_OK)) {
+    if (!option_is_given(ctl, "force") &&
+        (check_loss(ctl, before->history) != CTL_OK ||
+         check_limits(ctl, before->history, request->op->history) != CTL_OK)) {
         return ctl_failed(ctl);
     }
-    if (ctl->given[CREATE] && ctl_end(ctl, ctl->argv[0], create_directories(ctl)) != CTL_OK) {
+    if (option_is_given(ctl, "create") &&
+        ctl_end(ctl, ctl->argv[0], create_directories(ctl)) != CTL_OK) {
         return ctl_failed(ctl);
     }
     request->op->history->at = AT_TARGET(ctl);
-    size_t pinned = ctl->given[NONE] || ctl->given[INHERIT] ? rollout_count_pinned(ctl) : 0;
+    size_t pinned = option_is_given(ctl, "none") || option_is_given(ctl, "inherit")
+                        ? rollout_count_pinned(ctl)
+                        : 0;
     bool holds_space = false;
     err = leaves_versions_behind(ctl, before->history, &holds_space);
     if (err == ERR_OK) {
@@ -468,6 +469,22 @@ static enum ctl_exit run(struct ctl *ctl)
     return CTL_OK;
 }
 
+static const struct option_row rows[] = {
+    {"keep", 'k', "TIME", "keep versions for TIME: 90m, 12h, 30d (the default)",
+     AS(take_keep, uint64_t, keep_ms)},
+    {"bytes", 'b', "N", "keep at most N bytes (default 1G); N may end in K, M, G",
+     AS_BYTES(bytes_max, 1, "a number of bytes above 0, such as 500M or 1G")},
+    {"create", 0, NULL, "keep versions, and first make PATH and its parents", NO_FIELD},
+    {"none", 0, NULL, "keep no versions here, and drop the existing ones", NO_FIELD},
+    {"inherit", 0, NULL, "remove the directory's setting, and drop its history", NO_FIELD},
+    {"forget", 0, NULL, "drop the history so far, but keep recording", NO_FIELD},
+    {"force", 'f', NULL,
+     "lower a limit, or let PATH pass from one history to another, although that drops earlier "
+     "versions",
+     NO_FIELD},
+    {0},
+};
+
 const struct command command_history = {
     .name = "history",
     .arguments = "PATH",
@@ -477,23 +494,8 @@ const struct command command_history = {
             "The command then prints the new setting, and which versions it has dropped.\n"
             "The setting applies to the whole subtree, except directories with their own\n"
             "setting. A full history drops its oldest changes and never makes a write fail.\n"
-            "See also log, diff and restore.\n"
-            "\n"
-            "  -k, --keep TIME        keep versions for TIME: 90m, 12h, 30d (the default)\n"
-            "  -b, --bytes N          keep at most N bytes (default 1G); N may end in K, M, G\n"
-            "      --create           keep versions, and first make PATH and its parents\n"
-            "      --none             keep no versions here, and drop the existing ones\n"
-            "      --inherit          remove the directory's setting, and drop its history\n"
-            "      --forget           drop the history so far, but keep recording\n"
-            "  -f, --force            lower a limit, or let PATH pass from one history to\n"
-            "                         another, although that drops earlier versions\n",
-    .options = {{'k', "keep", true},
-                {'b', "bytes", true},
-                {CREATE, "create", false},
-                {NONE, "none", false},
-                {INHERIT, "inherit", false},
-                {FORGET, "forget", false},
-                {'f', "force", false}},
+            "See also log, diff and restore.\n",
+    .options = rows,
     .arguments_min = 1,
     .arguments_max = 1,
     .follows_link = true,

@@ -20,6 +20,13 @@ static const char *const words[] = {
     [LOG_LINE_TEMPORARY] = "temporary",
 };
 
+struct options {
+    uint64_t lines;
+    bool shows_all;
+};
+
+#define OPTIONS struct options
+
 /* The removals that the line of a removed directory stands for. */
 struct removal {
     size_t names;        /* below the directory */
@@ -318,11 +325,10 @@ static void print_json(const struct log *log)
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    uint64_t wanted = LINES_DEFAULT;
+    struct options options = {.lines = LINES_DEFAULT};
     struct moment newest = {0};
 
-    if (!ctl_number(ctl, 'n', 1, LOG_CHANGES_MAX, &wanted, "a number of lines from 1 to %u",
-                    LOG_CHANGES_MAX)) {
+    if (!OPTIONS_TAKE(ctl, &options)) {
         return CTL_USAGE;
     }
     if (!ctl_open(ctl, ctl->argv[0], /* session */ false) ||
@@ -330,7 +336,7 @@ static enum ctl_exit run(struct ctl *ctl)
         return ctl_failed(ctl);
     }
     struct log log = {.journal = {.ctl = ctl, .scope = (const char *)ctl->path.data}};
-    enum err err = read_lines(&log, wanted, /* joins */ !ctl->given['a']);
+    enum err err = read_lines(&log, options.lines, /* joins */ !options.shows_all);
     if (err == ERR_OK && ctl->json) {
         print_json(&log);
     } else if (err == ERR_OK) {
@@ -343,6 +349,13 @@ static enum ctl_exit run(struct ctl *ctl)
     return ctl_end(ctl, ctl->argv[0], err);
 }
 
+static const struct option_row rows[] = {
+    {"lines", 'n', "N", "show the newest N lines (default 100)",
+     AS_NUMBER(lines, 1, LOG_CHANGES_MAX, "a number of lines"), .shows_limits = true},
+    {"all", 'a', NULL, "show each step, and temporary files", AS_FLAG(shows_all)},
+    {0},
+};
+
 const struct command command_log = {
     .name = "log",
     .arguments = "PATH",
@@ -351,11 +364,8 @@ const struct command command_log = {
             "time, host, user and program, and what happened. PATH need not exist any more.\n"
             "Saving a file is shown as one line, even if it took several steps, and so is an\n"
             "'rm -r'. Pass a line's zxid to --at of get, diff or restore for the state after\n"
-            "that change.\n"
-            "\n"
-            "  -n, --lines N          show the newest N lines (default 100)\n"
-            "  -a, --all              show each step, and temporary files\n",
-    .options = {{'n', "lines", true}, {'a', "all", false}},
+            "that change.\n",
+    .options = rows,
     .arguments_min = 1,
     .arguments_max = 1,
     .run = run,

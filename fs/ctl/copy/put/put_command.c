@@ -8,23 +8,27 @@
 #include "fs/ctl/copy/put/put.h"
 #include "fs/ctl/core/resolve.h"
 
-/* Ids of the options that have no short form. */
-#define DELETE    1
-#define EXCLUDE   2
-#define NO_OWNERS 3
-#define MODES     4
+struct options {
+    struct put_options put;
+    struct plan_options plan;
+    const char *excludes[CTL_LIST_MAX + 1];
+    bool is_recursive;
+    bool is_dry_run;
+};
 
-static enum ctl_exit connect_and_put(struct ctl *ctl, struct put *put)
+#define OPTIONS struct options
+
+static enum ctl_exit connect_and_put(struct ctl *ctl, const struct options *options,
+                                     struct put *put)
 {
-    const struct plan_options options = {.is_forced = ctl->given['f']};
     const char *to = ctl->argv[1];
     bool is_dir = put_local_kind(put) == WIRE__KIND__KIND_DIR;
     uint64_t zxid = 0;
 
-    if (is_dir ? !ctl->given['r'] : put_local_kind(put) != WIRE__KIND__KIND_FILE) {
+    if (is_dir ? !options->is_recursive : put_local_kind(put) != WIRE__KIND__KIND_FILE) {
         return ctl_usage(ctl, "'%s' is not a regular file; a directory needs -r", ctl->argv[0]);
     }
-    if (!ctl_open(ctl, to, /* session */ !ctl->given['n'])) {
+    if (!ctl_open(ctl, to, /* session */ !options->is_dry_run)) {
         return CTL_FAILED;
     }
     /* Like cp(1), copy a directory into the directory to which a link leads. A file replaces the link. */
@@ -32,7 +36,8 @@ static enum ctl_exit connect_and_put(struct ctl *ctl, struct put *put)
     if (err != ERR_OK) {
         return ctl_fail(ctl, to, err);
     }
-    if (put_send(put, ctl->given['n'] ? NULL : &options, /* condition */ NULL, &zxid) != ERR_OK) {
+    if (put_send(put, options->is_dry_run ? NULL : &options->plan, /* condition */ NULL, &zxid) !=
+        ERR_OK) {
         return CTL_FAILED;
     }
     put_warn(put);
@@ -48,21 +53,42 @@ static enum ctl_exit connect_and_put(struct ctl *ctl, struct put *put)
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    const struct put_options options = {.local = ctl->argv[0],
-                                        .to = ctl->argv[1],
-                                        .excludes = ctl->list,
-                                        .deletes = ctl->given[DELETE],
-                                        .copies_modes = ctl->given[MODES],
-                                        .keeps_owners = ctl->given[NO_OWNERS]};
+    struct options options = {
+        .put = {.local = ctl->argv[0], .to = ctl->argv[1], .excludes = options.excludes}};
     struct put *put = NULL;
 
-    if (ctl->given[DELETE] && !ctl->given['r']) {
+    if (!OPTIONS_TAKE(ctl, &options)) {
+        return CTL_USAGE;
+    }
+    if (options.put.deletes && !options.is_recursive) {
         return ctl_usage(ctl, "--delete needs -r");
     }
-    enum ctl_exit code = put_open(ctl, &options, &put) ? connect_and_put(ctl, put) : CTL_FAILED;
+    enum ctl_exit code =
+        put_open(ctl, &options.put, &put) ? connect_and_put(ctl, &options, put) : CTL_FAILED;
     put_close(put);
     return code;
 }
+
+static const struct option_row rows[] = {
+    {"recursive", 'r', NULL, "copy a directory", AS_FLAG(is_recursive)},
+    {"delete", 0, NULL,
+     "remove what LOCAL lacks, except .qsecrets, ephemeral nodes and directories with their own "
+     "history setting",
+     AS_FLAG(put.deletes)},
+    {"exclude", 0, "PATTERN", "neither copy nor remove these names; may be repeated",
+     AS_LIST(excludes)},
+    {"no-owners", 0, NULL,
+     "copy no owners: nodes keep theirs, and new ones get those of their directory",
+     AS_FLAG(put.keeps_owners)},
+    {"modes", 0, NULL,
+     "copy modes and owners even if that opens existing names; PATH itself can only gain readers",
+     AS_FLAG(put.copies_modes)},
+    {"dry-run", 'n', NULL, "only show what would change", AS_FLAG(is_dry_run)},
+    {"force", 'f', NULL,
+     "copy even if the history has no room for what is removed or overwritten; it is then emptied",
+     AS_FLAG(plan.is_forced)},
+    {0},
+};
 
 const struct command command_put = {
     .name = "put",
@@ -72,27 +98,8 @@ const struct command command_put = {
             "only what differs, so others see all of it or nothing. Data, modes, ACLs and\n"
             "symbolic links are copied; root also copies owners. If PATH is an existing\n"
             "directory, its permissions stay. So do ACLs in the tree, unless LOCAL has one.\n"
-            "Without --modes, no existing name opens further, except for the execute bit.\n"
-            "\n"
-            "  -r, --recursive        copy a directory\n"
-            "      --delete           remove what LOCAL lacks, except .qsecrets, ephemeral\n"
-            "                         nodes and directories with their own history setting\n"
-            "      --exclude PATTERN  neither copy nor remove these names; may be repeated\n"
-            "      --no-owners        copy no owners: nodes keep theirs, and new ones get\n"
-            "                         those of their directory\n"
-            "      --modes            copy modes and owners even if that opens existing\n"
-            "                         names; PATH itself can only gain readers\n"
-            "  -n, --dry-run          only show what would change\n"
-            "  -f, --force            copy even if the history has no room for what is\n"
-            "                         removed or overwritten; it is then emptied\n",
-    .options = {{'r', "recursive", false},
-                {DELETE, "delete", false},
-                {EXCLUDE, "exclude", true},
-                {NO_OWNERS, "no-owners", false},
-                {MODES, "modes", false},
-                {'n', "dry-run", false},
-                {'f', "force", false}},
-    .many = {EXCLUDE},
+            "Without --modes, no existing name opens further, except for the execute bit.\n",
+    .options = rows,
     .arguments_min = 2,
     .arguments_max = 2,
     .run = run,

@@ -25,10 +25,12 @@
 
 #define READ_TRIES_MAX 20u
 #define NEW_NAME       "new" /* name of the copy in the staging directory */
-#define INTO           3     /* id of --into */
+
+#define OPTIONS struct restore_options
 
 struct restore {
     struct ctl *ctl;
+    const struct restore_options *options;
     struct buffer from; /* path in the snapshot */
     const char *to;     /* the target as the user gave it; ctl->path is its path in the ensemble */
     uint64_t parent;    /* inode number of the target's directory */
@@ -80,11 +82,11 @@ static enum ctl_exit check_target(struct restore *restore)
                                           : err_text(err));
     }
     restore->parent = attr.ino;
-    if (ctl->given['m']) {
+    if (restore->options->only_missing) {
         return CTL_OK;
     }
     err = node_stat(ctl, AT_TARGET(ctl), &attr);
-    if (err == ERR_OK && !ctl->given['r']) {
+    if (err == ERR_OK && !restore->options->replaces) {
         return fail_at(restore->to, ERR_EXISTS,
                        "already exists; restore to another path, or use --missing or --replace");
     }
@@ -230,7 +232,7 @@ static enum err put_in_place(const struct restore *restore)
     Wire__Request *request = REQUEST_RENAME(from, .to = to, .exchange = true);
     enum err err = ERR_NO_NODE;
 
-    if (ctl->given['r']) {
+    if (restore->options->replaces) {
         request->restores = to->path;
         err = ctl_ask(ctl, request, NULL);
     }
@@ -249,7 +251,7 @@ static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tr
     struct restore_copy copy = {.ctl = restore->ctl, .tree = tree};
     enum err err = restore_copy_run(&copy, &top, 1);
 
-    if (err == ERR_OK && restore->ctl->given['r']) {
+    if (err == ERR_OK && restore->options->replaces) {
         err = carry_over(restore, &copy);
         if (err == ERR_EXISTS) {
             ctl_progress_end();
@@ -296,11 +298,12 @@ static enum ctl_exit restore_from(const struct restore *restore, struct tree *tr
         return fail_at(path, ERR_INVALID,
                        "is ephemeral and cannot be restored without its session");
     }
-    if (ctl->given[INTO]) {
-        return restore_local(ctl, tree, &attr, strrchr(path, '/') + 1, ctl->value[INTO]);
+    if (restore->options->into != NULL) {
+        return restore_local(ctl, tree, &attr, strrchr(path, '/') + 1, restore->options->into);
     }
-    if (ctl->given['m']) {
-        return restore_missing(ctl, tree, path, &attr, restore->parent);
+    if (restore->options->only_missing) {
+        return restore_missing(ctl, tree, path, &attr, restore->parent,
+                               restore->options->is_dry_run);
     }
     return copy_subtree(restore, tree, &attr);
 }
@@ -316,7 +319,7 @@ static enum ctl_exit prepare_target(struct restore *restore)
     if (!ctl_open(ctl, restore->to, /* session */ true)) {
         return CTL_FAILED;
     }
-    if (ctl->path.len == 1 && !ctl->given['m']) {
+    if (ctl->path.len == 1 && !restore->options->only_missing) {
         return fail_at(restore->to, ERR_INVALID,
                        "the root cannot be replaced: restore to another path, or use --missing");
     }
@@ -324,7 +327,8 @@ static enum ctl_exit prepare_target(struct restore *restore)
     if (check_target(restore) != CTL_OK) {
         return CTL_FAILED;
     }
-    return ctl->given['m'] ? CTL_OK : ctl_end(ctl, restore->to, make_staging(restore));
+    return restore->options->only_missing ? CTL_OK
+                                          : ctl_end(ctl, restore->to, make_staging(restore));
 }
 
 static enum ctl_exit run_to(struct restore *restore, const char *file)
@@ -334,7 +338,7 @@ static enum ctl_exit run_to(struct restore *restore, const char *file)
     struct saved *saved = NULL;
     enum ctl_exit code = CTL_FAILED;
 
-    if (!ctl->given[INTO] && prepare_target(restore) != CTL_OK) {
+    if (restore->options->into == NULL && prepare_target(restore) != CTL_OK) {
         return CTL_FAILED;
     }
     enum err err = saved_open(file, on_read, ctl, &saved, &error);
@@ -349,17 +353,16 @@ static enum ctl_exit run_to(struct restore *restore, const char *file)
 }
 
 /* Returns what is wrong with the options and the number of arguments, or NULL. */
-static const char *find_misuse(const struct ctl *ctl)
+static const char *find_misuse(const struct ctl *ctl, const struct restore_options *options)
 {
-    const bool *given = ctl->given;
-
-    if (given['m'] && given['r']) {
+    if (options->only_missing && options->replaces) {
         return "--missing and --replace exclude each other";
     }
-    if (given[INTO] && (given[MOMENT_AT] || given['m'] || given['r'] || ctl->argc != 2)) {
+    if (options->into != NULL &&
+        (options->at.is_given || options->only_missing || options->replaces || ctl->argc != 2)) {
         return "--into takes only a snapshot FILE and PATH, and no other option";
     }
-    if (given[MOMENT_AT]) {
+    if (options->at.is_given) {
         return ctl->argc > 2
                    ? "--at restores from the history: give only PATH [TO], and no snapshot FILE"
                    : NULL;
@@ -367,29 +370,52 @@ static const char *find_misuse(const struct ctl *ctl)
     if (ctl->argc < 2) {
         return "missing argument: give either --at WHEN PATH, or a snapshot FILE and PATH";
     }
-    if (given['n'] && !given['m']) {
+    if (options->is_dry_run && !options->only_missing) {
         return "--dry-run needs --at or --missing";
     }
-    return given['f'] ? "--force needs --at" : NULL;
+    return options->is_forced ? "--force needs --at" : NULL;
 }
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    const char *misuse = find_misuse(ctl);
+    struct restore_options options = {.into = NULL};
 
+    if (!OPTIONS_TAKE(ctl, &options)) {
+        return CTL_USAGE;
+    }
+    const char *misuse = find_misuse(ctl, &options);
     if (misuse != NULL) {
         return ctl_usage(ctl, "%s", misuse);
     }
-    if (ctl->given[MOMENT_AT]) {
-        return restore_past(ctl);
+    if (options.at.is_given) {
+        return restore_past(ctl, &options);
     }
-    struct restore restore = {.ctl = ctl, .to = ctl->argv[ctl->argc - 1]};
+    struct restore restore = {.ctl = ctl, .options = &options, .to = ctl->argv[ctl->argc - 1]};
     enum err err = ctl_path(ctl, ctl->argv[1], &restore.from);
     enum ctl_exit code =
         err == ERR_OK ? run_to(&restore, ctl->argv[0]) : ctl_fail(ctl, ctl->argv[1], err);
     buffer_done(&restore.from);
     return code;
 }
+
+static const struct option_row rows[] = {
+    MOMENT_OPTION(at),
+    {"missing", 'm', NULL,
+     "only bring back the names that are missing, with their old dates; change and remove nothing. "
+     "With --at, each comes back as it was before its removal or rename",
+     AS_FLAG(only_missing)},
+    {"dry-run", 'n', NULL, "with --at or --missing: only show what would change",
+     AS_FLAG(is_dry_run)},
+    {"force", 'f', NULL,
+     "with --at: restore even if the history has no room for what is removed or overwritten; it is "
+     "then emptied",
+     AS_FLAG(is_forced)},
+    {"replace", 'r', NULL, "if TO exists, replace it atomically", AS_FLAG(replaces)},
+    {"into", 0, "DIR",
+     "write PATH of the snapshot into the local directory DIR; this needs no replica and no root",
+     AS_TEXT(into)},
+    {0},
+};
 
 const struct command command_restore = {
     .name = "restore",
@@ -406,23 +432,8 @@ const struct command command_restore = {
             "\n"
             "Otherwise PATH is restored from the snapshot FILE. Ephemeral nodes and locks are\n"
             "left out and counted. This needs root on the host of a replica, or a key with\n"
-            "--admin.\n"
-            "\n" MOMENT_HELP
-            "  -m, --missing          only bring back the names that are missing, with their\n"
-            "                         old dates; change and remove nothing. With --at, each\n"
-            "                         comes back as it was before its removal or rename\n"
-            "  -n, --dry-run          with --at or --missing: only show what would change\n"
-            "  -f, --force            with --at: restore even if the history has no room for\n"
-            "                         what is removed or overwritten; it is then emptied\n"
-            "  -r, --replace          if TO exists, replace it atomically\n"
-            "      --into DIR         write PATH of the snapshot into the local directory\n"
-            "                         DIR; this needs no replica and no root\n",
-    .options = {MOMENT_OPTION,
-                {'m', "missing", false},
-                {INTO, "into", true},
-                {'n', "dry-run", false},
-                {'f', "force", false},
-                {'r', "replace", false}},
+            "--admin.\n",
+    .options = rows,
     .arguments_min = 1,
     .arguments_max = 3,
     .run = run,

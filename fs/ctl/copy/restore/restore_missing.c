@@ -264,9 +264,9 @@ static void missing_done(struct missing *missing)
 }
 
 enum ctl_exit restore_missing(struct ctl *ctl, struct tree *tree, const char *path,
-                              const struct node_attr *from, uint64_t parent)
+                              const struct node_attr *from, uint64_t parent, bool is_dry_run)
 {
-    struct missing missing = {.copy = {.ctl = ctl, .tree = tree}, .is_dry_run = ctl->given['n']};
+    struct missing missing = {.copy = {.ctl = ctl, .tree = tree}, .is_dry_run = is_dry_run};
     enum err err = find_gaps(&missing, from, parent);
     bool has_settings = true;
 

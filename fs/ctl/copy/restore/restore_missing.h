@@ -6,7 +6,7 @@
 
 #include "fs/ctl/copy/restore/restore_copy.h"
 
-/* Restores from the snapshot's node `from` to ctl->path, whose directory has the inode number `parent`. Reads the option
- * -n (dry run). Needs a session. Prints the result or the error. */
+/* Restores from the snapshot's node `from` to ctl->path, whose directory has the inode number `parent`. Needs a
+ * session. Prints the result or the error. */
 enum ctl_exit restore_missing(struct ctl *ctl, struct tree *tree, const char *path,
-                              const struct node_attr *from, uint64_t parent);
+                              const struct node_attr *from, uint64_t parent, bool is_dry_run);

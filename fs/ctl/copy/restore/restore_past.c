@@ -24,6 +24,7 @@ struct restore {
     bool is_dry_run;
     bool is_forced;
     bool only_missing;
+    bool replaces;
     const struct restore_request *request; /* NULL if the user ran `quorumctl restore` */
     struct subtree past;
     struct subtree today;
@@ -169,7 +170,7 @@ static bool check_target(const struct restore *restore, Wire__Attr *out_above)
     const char *top = restore->today.top;
     size_t above_len = (size_t)(strrchr(top, '/') - top);
 
-    if (restore->today.count != 0 && !ctl->given['r'] && !restore->only_missing &&
+    if (restore->today.count != 0 && !restore->replaces && !restore->only_missing &&
         !is_in_place(restore)) {
         (void)ctl_fail_because(ctl, restore->to, ERR_EXISTS,
                                "already exists; restore to another path, or use --replace");
@@ -328,18 +329,17 @@ static void restore_done(struct restore *restore)
     buffer_done(&restore->from);
 }
 
-enum ctl_exit restore_past(struct ctl *ctl)
+enum ctl_exit restore_past(struct ctl *ctl, const struct restore_options *options)
 {
     struct restore restore = {.ctl = ctl,
                               .to = ctl->argv[ctl->argc - 1],
-                              .is_dry_run = ctl->given['n'],
-                              .is_forced = ctl->given['f'],
-                              .only_missing = ctl->given['m']};
-
-    if (!moment_parse(ctl, MOMENT_AT, &restore.moment)) {
-        return CTL_USAGE;
-    }
+                              .is_dry_run = options->is_dry_run,
+                              .is_forced = options->is_forced,
+                              .only_missing = options->only_missing,
+                              .replaces = options->replaces,
+                              .moment = options->at};
     enum ctl_exit code = run(&restore, ctl->argv[0]);
+
     restore_done(&restore);
     return code;
 }

@@ -6,10 +6,20 @@
 
 #include "common/base/omap.h"
 #include "fs/ctl/copy/plan/plan.h"
+#include "fs/ctl/core/moment.h"
 
-/* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run), -r (replace), -m
- * (missing) and -f (force). */
-enum ctl_exit restore_past(struct ctl *ctl);
+/* The options of `quorumctl restore`. */
+struct restore_options {
+    struct moment at;
+    const char *into;
+    bool only_missing;
+    bool is_dry_run;
+    bool is_forced;
+    bool replaces;
+};
+
+/* Runs the command with the arguments PATH [TO]. */
+enum ctl_exit restore_past(struct ctl *ctl, const struct restore_options *options);
 
 /* The parameters of restore_past_path, through which other quorumctl commands start a restore. */
 struct restore_request {

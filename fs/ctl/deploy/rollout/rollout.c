@@ -12,18 +12,23 @@
 #include "fs/ctl/core/resolve.h"
 #include "fs/ctl/deploy/rollout/rollout.h"
 
-/* Ids of the options that have no short form. */
-#define UNDO   1
-#define CHANGE 2
-
 /* A wait often begins together with its agents, so it says only after this time that there is none. */
 #define AGENT_START_MS 10000u
 
+struct options {
+    struct rollout_goal goal;
+    uint64_t wait_ms;
+    uint64_t change_zxid; /* or 0 */
+    bool is_long;
+    bool undoes;
+};
+
+#define OPTIONS struct options
+
 /* One run of `status` or `wait`. */
 struct wait {
-    struct rollout_goal goal;
-    uint64_t begin_zxid;  /* the ensemble's zxid when the wait began */
-    uint64_t change_zxid; /* the value of --change, or 0 */
+    struct options options;
+    uint64_t begin_zxid; /* the ensemble's zxid when the wait began */
     uint64_t until_ms;
     bool outlasts_deploys;    /* the hosts that a running deploy holds back count */
     struct last_change later; /* the change that has superseded change_zxid; else all zero */
@@ -74,9 +79,10 @@ static void explain_abandoned(const struct ctl *ctl, const Wire__Rollout *row)
 
 /* ---- status and wait ---- */
 
-static bool parse_goal(const struct ctl *ctl, struct rollout_goal *out)
+static bool take_goal(const struct ctl *ctl, struct option_use use, void *field)
 {
-    const char *text = ctl->given['n'] ? ctl->value['n'] : "100%";
+    struct rollout_goal *out = field;
+    const char *text = use.text;
     size_t len = strlen(text);
     char digits[8] = "";
 
@@ -88,13 +94,7 @@ static bool parse_goal(const struct ctl *ctl, struct rollout_goal *out)
         parse_u64(text, 1, SESSIONS_MAX, &out->hosts) == ERR_OK) {
         return true;
     }
-    (void)ctl_usage(ctl, "'%s' is not a number of hosts, such as 3 or 95%%", text);
-    return false;
-}
-
-static bool parse_change(const struct ctl *ctl, uint64_t *out)
-{
-    return ctl_number(ctl, CHANGE, 1, UINT64_MAX, out, "the zxid of a change");
+    return BAD_USAGE(ctl, "'%s' is not a number of hosts, such as 3 or 95%%", text);
 }
 
 /* Takes a link at the end of ctl->path for its target, on which watches report. */
@@ -115,7 +115,7 @@ static enum err check_change(struct ctl *ctl, struct wait *wait)
     struct last_change last;
     enum err err = moment_last_change(ctl, wire_bytes(ctl->path.data, ctl->path.len), 0, &last);
 
-    if (err != ERR_OK || last.zxid <= wait->change_zxid) {
+    if (err != ERR_OK || last.zxid <= wait->options.change_zxid) {
         return err;
     }
     wait->later = last;
@@ -135,7 +135,7 @@ static const Wire__Rollout *find_abandoned(const struct rollout_table *table)
 /* Unlike the pin of `rollout only`, that of a deploy does not say which hosts the user wants to have the change. */
 static enum ctl_exit verdict_of(const struct rollout_table *table, const struct wait *wait)
 {
-    enum ctl_exit verdict = rollout_verdict(table, &wait->goal);
+    enum ctl_exit verdict = rollout_verdict(table, &wait->options.goal);
     bool is_held_back = find_abandoned(table) != NULL;
 
     for (size_t i = 0; wait->outlasts_deploys && i < table->row_count; i++) {
@@ -158,9 +158,10 @@ static bool is_final(const struct ctl *ctl, const struct rollout_table *table,
         has_witness = has_witness || rollout_has_witness(table, table->rows[i]);
     }
     if (verdict == CTL_REFUSED) {
-        return !ctl->given[UNDO] || has_witness || counts.waiting == counts.stuck;
+        return !wait->options.undoes || has_witness || counts.waiting == counts.stuck;
     }
-    bool needs_help = find_abandoned(table) != NULL || (!ctl->given['w'] && counts.stuck != 0);
+    bool needs_help =
+        find_abandoned(table) != NULL || (!option_is_given(ctl, "wait") && counts.stuck != 0);
     return verdict == CTL_OK || (needs_help && counts.waiting == counts.stuck);
 }
 
@@ -168,8 +169,8 @@ static bool is_final(const struct ctl *ctl, const struct rollout_table *table,
 static enum err poll_table(struct ctl *ctl, struct wait *wait, struct rollout_table *table)
 {
     uint64_t agents_due_ms = MIN(clock_monotonic_ms() + AGENT_START_MS, wait->until_ms);
-    unsigned flags = (ctl->given['l'] ? ROLLOUT_ALL_REPORTS : 0) |
-                     (ctl->given[UNDO] ? ROLLOUT_WITHOUT_BYSTANDERS : 0);
+    unsigned flags = (wait->options.is_long ? ROLLOUT_ALL_REPORTS : 0) |
+                     (wait->options.undoes ? ROLLOUT_WITHOUT_BYSTANDERS : 0);
     bool has_explained = false;
 
     for (;;) {
@@ -177,7 +178,7 @@ static enum err poll_table(struct ctl *ctl, struct wait *wait, struct rollout_ta
         if (err == ERR_OK && wait->until_ms != 0) {
             rollout_discount_unproven(table);
         }
-        if (err == ERR_OK && wait->change_zxid != 0) {
+        if (err == ERR_OK && wait->options.change_zxid != 0) {
             err = check_change(ctl, wait);
         }
         if (err != ERR_OK || wait->later.is_listed || is_final(ctl, table, wait)) {
@@ -237,7 +238,7 @@ static enum ctl_exit finish_superseded(const struct ctl *ctl, const struct wait 
                               FIELD("superseded_by", later->zxid)));
     }
     message_print(LOG_LEVEL_WARN, ctl_target(ctl),
-                  "zxid %" PRIu64 " was %s by zxid %" PRIu64 " (%s)", wait->change_zxid,
+                  "zxid %" PRIu64 " was %s by zxid %" PRIu64 " (%s)", wait->options.change_zxid,
                   is_rolled_back ? "rolled back" : "superseded", later->zxid,
                   ctl_quote(later->writer));
     return is_rolled_back ? CTL_REFUSED : CTL_INCOMPLETE;
@@ -253,7 +254,7 @@ static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
     enum ctl_exit code = verdict_of(table, wait);
     json_t *object = ctl->json ? rollout_json(table) : NULL;
     if (!ctl->json) {
-        rollout_print(ctl, table, ctl->given['l']);
+        rollout_print(ctl, table, wait->options.is_long);
     }
     if (wait->until_ms == 0) {
         rollout_print_versions(ctl, object);
@@ -262,7 +263,7 @@ static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
     if (code == CTL_INCOMPLETE) {
         explain_abandoned(ctl, find_abandoned(table));
     }
-    if (code == CTL_REFUSED && ctl->given[UNDO]) {
+    if (code == CTL_REFUSED && wait->options.undoes) {
         roll_back(ctl, table, wait, object);
     }
     if (ctl->json) {
@@ -273,45 +274,39 @@ static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
     return code;
 }
 
-static enum ctl_exit run_until(struct ctl *ctl, const char *argument, uint64_t until_ms)
+static enum ctl_exit run_until(struct ctl *ctl, const char *argument, uint64_t until_ms,
+                               const struct options *options)
 {
     struct rollout_table table = {.row_count = 0};
     struct client_status status;
-    struct wait wait = {.until_ms = until_ms,
-                        .outlasts_deploys = until_ms != 0 && !ctl->given['n']};
+    struct wait wait = {.options = *options,
+                        .until_ms = until_ms,
+                        .outlasts_deploys = until_ms != 0 && !option_is_given(ctl, "hosts")};
 
-    if (!parse_goal(ctl, &wait.goal) || !parse_change(ctl, &wait.change_zxid)) {
-        return CTL_USAGE;
-    }
-    if (ctl->given[UNDO]) {
+    if (options->undoes) {
         rollback_service_accept();
     }
-    if (!rollout_open(ctl, argument, ctl->given[UNDO] ? SESSION_TIMEOUT_MS_DEFAULT : 0) ||
+    if (!rollout_open(ctl, argument, options->undoes ? SESSION_TIMEOUT_MS_DEFAULT : 0) ||
         ctl_end(ctl, argument, follow_link(ctl)) != CTL_OK) {
         return CTL_FAILED;
     }
     client_status(ctl->client, &status);
     wait.begin_zxid = status.zxid_seen;
-    enum err err =
-        wait.change_zxid <= wait.begin_zxid ? poll_table(ctl, &wait, &table) : ERR_HISTORY_FUTURE;
+    enum err err = options->change_zxid <= wait.begin_zxid ? poll_table(ctl, &wait, &table)
+                                                           : ERR_HISTORY_FUTURE;
     enum ctl_exit code = err == ERR_OK ? finish(ctl, &table, &wait) : ctl_fail(ctl, argument, err);
     rollout_table_done(&table);
     return code;
 }
 
-static enum ctl_exit run_status(struct ctl *ctl, char **argv)
+static enum ctl_exit run_status(struct ctl *ctl, char **argv, const struct options *options)
 {
-    return run_until(ctl, argv[0], 0);
+    return run_until(ctl, argv[0], 0, options);
 }
 
-static enum ctl_exit run_wait(struct ctl *ctl, char **argv)
+static enum ctl_exit run_wait(struct ctl *ctl, char **argv, const struct options *options)
 {
-    uint64_t wait_ms = ROLLOUT_WAIT_MS_MAX;
-
-    if (!ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, ROLLOUT_WAIT_MS_MAX, &wait_ms)) {
-        return CTL_USAGE;
-    }
-    return run_until(ctl, argv[0], clock_monotonic_ms() + wait_ms);
+    return run_until(ctl, argv[0], clock_monotonic_ms() + options->wait_ms, options);
 }
 
 /* ---- only and all ---- */
@@ -327,15 +322,12 @@ static void warn_if_missing(struct ctl *ctl)
 
 /* Sets or removes the pin of a path. Then shows all pins that still affect the path, because ancestors and descendants
  * may have pins of their own. */
-static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryData only)
+static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryData only,
+                         uint64_t change_zxid)
 {
     struct rollout_table table = {.row_count = 0};
-    uint64_t change_zxid = 0;
     uint64_t zxid = 0;
 
-    if (!parse_change(ctl, &change_zxid)) {
-        return CTL_USAGE;
-    }
     if (!rollout_open(ctl, argument, SESSION_TIMEOUT_MS_DEFAULT)) {
         return CTL_FAILED;
     }
@@ -357,20 +349,21 @@ static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryD
     return CTL_OK;
 }
 
-static enum ctl_exit run_only(struct ctl *ctl, char **argv)
+static enum ctl_exit run_only(struct ctl *ctl, char **argv, const struct options *options)
 {
     struct buffer only = {0};
-    enum ctl_exit code = rollout_parse_hosts(ctl, argv[0], &only)
-                             ? pin(ctl, argv[1], wire_bytes(only.data, only.len))
-                             : CTL_USAGE;
+    enum ctl_exit code =
+        rollout_parse_hosts(ctl, argv[0], &only)
+            ? pin(ctl, argv[1], wire_bytes(only.data, only.len), options->change_zxid)
+            : CTL_USAGE;
 
     buffer_done(&only);
     return code;
 }
 
-static enum ctl_exit run_all(struct ctl *ctl, char **argv)
+static enum ctl_exit run_all(struct ctl *ctl, char **argv, const struct options *options)
 {
-    return pin(ctl, argv[0], wire_bytes(NULL, 0));
+    return pin(ctl, argv[0], wire_bytes(NULL, 0), options->change_zxid);
 }
 
 /* ---- forget ---- */
@@ -392,10 +385,11 @@ static enum ctl_exit fail_to_forget(const struct ctl *ctl, const char *host, con
     return rollout_pin_failed(ctl, argument, err);
 }
 
-static enum ctl_exit run_forget(struct ctl *ctl, char **argv)
+static enum ctl_exit run_forget(struct ctl *ctl, char **argv, const struct options *options)
 {
     const char *host = argv[0];
 
+    (void)options;
     if (host[0] == '\0' || strlen(host) > HOST_NAME_BYTES_MAX || strpbrk(host, ", ") != NULL) {
         return ctl_usage(ctl, "'%s' is not the name of one host", ctl_quote(host));
     }
@@ -420,19 +414,20 @@ static const struct action {
     const char *name;
     const char *arguments;
     int argument_count;
-    char options[6]; /* letters of the options that the action accepts */
-    enum ctl_exit (*run)(struct ctl *ctl, char **argv);
+    const char *options[6]; /* that the action accepts, and then NULL */
+    enum ctl_exit (*run)(struct ctl *ctl, char **argv, const struct options *options);
 } actions[] = {
-    {"status", "PATH", 1, {'l', 'n'}, run_status},
-    {"wait", "PATH", 1, {'l', 'n', 'w', UNDO, CHANGE}, run_wait},
-    {"only", "HOSTS PATH", 2, {0}, run_only},
-    {"all", "PATH", 1, {CHANGE}, run_all},
-    {"forget", "HOST PATH", 2, {0}, run_forget},
+    {"status", "PATH", 1, {"long", "hosts"}, run_status},
+    {"wait", "PATH", 1, {"long", "hosts", "wait", "undo", "change"}, run_wait},
+    {"only", "HOSTS PATH", 2, {NULL}, run_only},
+    {"all", "PATH", 1, {"change"}, run_all},
+    {"forget", "HOST PATH", 2, {NULL}, run_forget},
 };
 
 static enum ctl_exit run(struct ctl *ctl)
 {
     const struct action *action = actions;
+    struct options options = {.goal.percent = 100, .wait_ms = ROLLOUT_WAIT_MS_MAX};
 
     while (strcmp(ctl->argv[0], action->name) != 0) {
         if (++action == actions + sizeof actions / sizeof actions[0]) {
@@ -443,13 +438,30 @@ static enum ctl_exit run(struct ctl *ctl)
     if (ctl->argc - 1 != action->argument_count) {
         return ctl_usage(ctl, "%s takes %s", action->name, action->arguments);
     }
-    for (const struct ctl_option *option = ctl->command->options; option->letter != 0; option++) {
-        if (ctl->given[(int)option->letter] && strchr(action->options, option->letter) == NULL) {
-            return ctl_usage(ctl, "%s does not take --%s", action->name, option->long_name);
-        }
+    const struct option_row *other = option_given_besides(ctl, action->options);
+    if (other != NULL) {
+        return ctl_usage(ctl, "%s does not take --%s", action->name, other->name);
     }
-    return action->run(ctl, ctl->argv + 1);
+    return OPTIONS_TAKE(ctl, &options) ? action->run(ctl, ctl->argv + 1, &options) : CTL_USAGE;
 }
+
+static const struct option_row rows[] = {
+    {"long", 'l', NULL, "status, wait: also print a line for each host", AS_FLAG(is_long)},
+    {"hosts", 'n', "N",
+     "status, wait: succeed once N hosts have applied the change; N may be a percentage, such as "
+     "95%",
+     AS(take_goal, struct rollout_goal, goal)},
+    {"wait", 'w', "TIME", "wait: give up after this time (default: never)",
+     AS_DURATION(wait_ms, 0, ROLLOUT_WAIT_MS_MAX)},
+    {"change", 0, "ZXID",
+     "wait, all: fail if PATH has changed again since ZXID, which put and log print",
+     AS_NUMBER(change_zxid, 1, UINT64_MAX, "the zxid of a change")},
+    {"undo", 0, NULL,
+     "wait: roll a failed change back to the version that the failed hosts still run, but never "
+     "behind a version that most hosts have accepted",
+     AS_FLAG(undoes)},
+    {0},
+};
 
 const struct command command_rollout = {
     .name = "rollout",
@@ -469,25 +481,10 @@ const struct command command_rollout = {
             "                         others to the present state; HOSTS are names or\n"
             "                         patterns, such as 'web1?,db3'\n"
             "  all                    let all hosts take the newest change again\n"
-            "  forget HOST            retire the offline agents of this host\n"
-            "\n"
-            "  -l, --long             status, wait: also print a line for each host\n"
-            "  -n, --hosts N          status, wait: succeed once N hosts have applied the\n"
-            "                         change; N may be a percentage, such as 95%\n"
-            "  -w, --wait TIME        wait: give up after this time (default: never)\n"
-            "      --change ZXID      wait, all: fail if PATH has changed again since ZXID,\n"
-            "                         which put and log print\n"
-            "      --undo             wait: roll a failed change back to the version that\n"
-            "                         the failed hosts still run, but never behind a version\n"
-            "                         that most hosts have accepted\n"
-            "\n"
-            "Exit status of status and wait: 0 enough hosts have applied the change, 3 it\n"
-            "failed on a host, 4 too few have it, it was superseded, or a deploy has died.\n",
-    .options = {{'l', "long", false},
-                {'n', "hosts", true},
-                {'w', "wait", true},
-                {UNDO, "undo", false},
-                {CHANGE, "change", true}},
+            "  forget HOST            retire the offline agents of this host\n",
+    .options = rows,
+    .help_tail = "Exit status of status and wait: 0 enough hosts have applied the change, 3 it\n"
+                 "failed on a host, 4 too few have it, it was superseded, or a deploy has died.\n",
     .arguments_min = 1,
     .arguments_max = 3,
     .run = run,

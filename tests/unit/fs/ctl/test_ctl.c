@@ -218,28 +218,31 @@ TEST(help_fits_80_columns_and_names_every_command)
     }
 }
 
-/* True if a line of the help begins with the option, which is where bash completion looks for it. */
-static bool help_begins_a_line_with(const struct ctl_option *option)
+TEST(the_help_wraps_each_option_beside_or_below_its_name)
 {
-    char with_letter[64];
-    char without[64];
-
-    if (option->long_name == NULL) {
-        (void)snprintf(with_letter, sizeof with_letter, "\n  -%c ", option->letter);
-        const char *line = strstr(output, with_letter);
-        return line != NULL && (line[strlen(with_letter)] != ' ') == option->has_value;
-    }
-    (void)snprintf(with_letter, sizeof with_letter, "\n  -%c, --%s ", option->letter,
-                   option->long_name);
-    (void)snprintf(without, sizeof without, "\n      --%s ", option->long_name);
-    const char *at = strstr(output, with_letter);
-    at = at != NULL ? at : strstr(output, without);
-    /* Both prefixes have the same length. If the option takes a value, the value's name follows the prefix directly.
-     * Otherwise blanks follow, and then the description. */
-    return at != NULL && (at[strlen(without)] != ' ') == option->has_value;
+    show_help("lock");
+    assert_non_null(strstr(output, "\n\n  -c LINE                run this line with $SHELL,"));
+    assert_non_null(
+        strstr(output,
+               "\n  -n, --slots N          act as a semaphore with up to N holders; the semaphore\n"
+               "                         is independent of the node's flock\n"));
+    assert_non_null(
+        strstr(output, "\n      --session-timeout TIME\n                         how long"));
+    assert_non_null(strstr(output, ")\n\nA PATH in a mount"));
+    show_help("create");
+    assert_non_null(strstr(output, "\n      --dir              create a directory\n"));
+    expect_advice("create -d -l /a", "--dir and --plain cannot be used together");
 }
 
-TEST(options_appear_in_help_and_man_page)
+TEST(a_value_is_checked_only_after_the_whole_command_line)
+{
+    assert_int_equal(ctl("lock --wait soon --help"), 0);
+    expect_advice("lock --wait soon /a --json", "\"error\": \"INVALID\"");
+    expect_advice("lock --wait soon --wait 1 /a", "missing program");
+    expect_advice("deploy --canary= --canary=a dir /a", "'' is not");
+}
+
+TEST(options_appear_in_the_man_page)
 {
     char *man = read_man_page();
     size_t seen = 0;
@@ -247,10 +250,6 @@ TEST(options_appear_in_help_and_man_page)
     for (size_t i = 0; i < ctl_command_count; i++) {
         show_help(ctl_commands[i]->name);
         assert_non_null(strstr(man, ctl_commands[i]->name));
-        for (const struct ctl_option *option = ctl_commands[i]->options; option->letter != '\0';
-             option++) {
-            assert_true(help_begins_a_line_with(option));
-        }
         for (const char *at = strstr(output, "--"); at != NULL; at = strstr(at + 2, "--")) {
             char option[64];
             size_t len = 2 + strspn(at + 2, "abcdefghijklmnopqrstuvwxyz-");
