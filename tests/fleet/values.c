@@ -48,8 +48,8 @@ static void parse(const struct version *version, struct values *out)
             (void)buffer_printf(&text, "]\n" NAME " = %u\n", version->values[line]);
         }
     }
-    CHECK(values_init(out, "") == ERR_OK &&
-          values_add(out, &(struct values_file){.name = VALUES_NAME, .bytes = &text}, &problem) ==
+    values_init(out, "");
+    CHECK(values_add(out, &(struct values_file){.name = VALUES_NAME, .bytes = &text}, &problem) ==
               ERR_OK &&
           values_use(out, NAME, strlen(NAME)) != NULL);
     buffer_done(&text);

@@ -16,7 +16,7 @@ static enum err parse(const struct buffer *lines, struct values *out)
         .name = "lines", .bytes = lines, .origin = VALUES_OF_SECRETS, .is_secret = true};
     struct buffer problem = {0};
 
-    CHECK(values_init(out, "web1") == ERR_OK);
+    values_init(out, "web1");
     enum err err = values_add(out, &file, &problem);
     CHECK(err == ERR_OK ? problem.len == 0 : err == ERR_CONFIG && problem.len != 0);
     buffer_done(&problem);

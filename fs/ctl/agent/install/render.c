@@ -261,12 +261,12 @@ static bool read_installed(const struct render *render, const char *path, struct
 static bool find_earlier_secrets(struct work *work, const struct template_file *file,
                                  const char *result)
 {
-    struct buffer earlier = {0};
-    bool is_done = !read_installed(work->render, result, &earlier) ||
-                   is_ok(template_find_secrets(file, &work->values, &earlier, &work->result));
+    AUTO(buffer_done) struct buffer earlier = {0};
 
-    buffer_done(&earlier);
-    return is_done;
+    if (read_installed(work->render, result, &earlier)) {
+        template_find_secrets(file, &work->values, &earlier, &work->result);
+    }
+    return true;
 }
 
 /* Sets work->result for the template in work->text. */
@@ -480,7 +480,9 @@ static bool take_other_templates(struct work *work)
 bool render_copy(struct render *render)
 {
     struct work work = {.render = render};
-    bool is_done = is_ok(values_init(&work.values, render->host)) && take_other_templates(&work) &&
+
+    values_init(&work.values, render->host);
+    bool is_done = take_other_templates(&work) &&
                    files_walk(render->copy, "", list_template, render) &&
                    take_version_values(&work, "/" VALUES_NAME, VALUES_OF_VERSION) &&
                    take_version_values(&work, "/" SECRETS_NAME, VALUES_OF_SECRETS);
@@ -497,7 +499,7 @@ bool render_copy(struct render *render)
     }
     if (is_done && !render->is_current) {
         warn_of_unknown_names(&work);
-        is_done = is_ok(own_values_note(&work.values, &render->rendered));
+        own_values_note(&work.values, &render->rendered);
     }
     int error = errno;
     if (render->secrets != NULL && work.values.secrets != NULL) {
@@ -522,10 +524,9 @@ void render_read_secrets(const char *host, const char *values_file, struct omap 
 {
     struct values values;
 
-    if (values_init(&values, host) == ERR_OK) {
-        (void)render_read_values(values_file, &values);
-        omap_take(secrets, values.secrets);
-    }
+    values_init(&values, host);
+    (void)render_read_values(values_file, &values);
+    omap_take(secrets, values.secrets);
     values_done(&values);
 }
 

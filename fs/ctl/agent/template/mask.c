@@ -59,15 +59,16 @@ void mask_add(struct mask *mask, const struct omap *secrets, const void *bytes, 
     struct buffer *held = &mask->held;
     size_t at = 0;
 
-    (void)buffer_append(held, bytes, len);
+    buffer_append(held, bytes, len);
     for (; at < held->len; at++) {
         size_t found = match(mask, secrets, held->data + at, held->len - at, is_end);
         if (found == UNDECIDED) {
             break;
         }
-        if (mask->hidden == 0) {
-            (void)(found != 0 ? buffer_append(out, "***", 3)
-                              : buffer_append_u8(out, held->data[at]));
+        if (mask->hidden == 0 && found != 0) {
+            buffer_append(out, "***", 3);
+        } else if (mask->hidden == 0) {
+            buffer_append_u8(out, held->data[at]);
         }
         mask->hidden = MAX(MAX(mask->hidden, found), 1) - 1;
         mask->is_in_word = is_word_byte(held->data[at]);

@@ -19,8 +19,7 @@ struct mask {
     bool is_in_word;    /* the last byte before `held` is a letter or a digit */
 };
 
-/* Appends the next piece to `out`, as far as it can be judged. With `is_end`, that is all of it, and a new stream begins.
- * Drops text for which there is no memory. */
+/* Appends the next piece to `out`, as far as it can be judged. With `is_end`, that is all of it, and a new stream begins. */
 void mask_add(struct mask *mask, const struct omap *secrets, const void *bytes, size_t len,
               bool is_end, struct buffer *out);
 

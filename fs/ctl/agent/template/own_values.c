@@ -6,9 +6,11 @@
 
 #include <string.h>
 
-static enum err put_text(struct omap *map, const char *name, const char *text)
+static void put_text(struct omap *map, const char *name, const char *text)
 {
-    return text != NULL ? omap_put(map, name, strlen(name), text, strlen(text)) : ERR_OK;
+    if (text != NULL) {
+        omap_put(map, name, strlen(name), text, strlen(text));
+    }
 }
 
 static bool has_text(const struct omap_entry *entry, const void *text, size_t len)
@@ -16,22 +18,17 @@ static bool has_text(const struct omap_entry *entry, const void *text, size_t le
     return omap_compare(entry->value, entry->value_len, text, len) == 0;
 }
 
-enum err own_values_note(const struct values *values, struct rendered_values *out)
+void own_values_note(const struct values *values, struct rendered_values *out)
 {
     rendered_values_done(out);
     *out = (struct rendered_values){.texts = omap_new(), .shared_texts = omap_new()};
-    enum err err = out->texts != NULL && out->shared_texts != NULL ? ERR_OK : ERR_MEMORY;
-
-    for (size_t i = 0; err == ERR_OK && i < values->list.count; i++) {
+    for (size_t i = 0; i < values->list.count; i++) {
         const struct value *value = &values->list.items[i];
         if (value->is_rendered) {
-            err = put_text(out->texts, value->name, value->text);
-        }
-        if (value->is_rendered && err == ERR_OK) {
-            err = put_text(out->shared_texts, value->name, value->shared_text);
+            put_text(out->texts, value->name, value->text);
+            put_text(out->shared_texts, value->name, value->shared_text);
         }
     }
-    return err;
 }
 
 bool own_values_differ(const struct values *own, const struct rendered_values *rendered)
@@ -66,8 +63,8 @@ enum err own_values_list(const struct values *values, struct buffer *out)
     for (size_t i = 0; i < values->list.count; i++) {
         const struct value *value = &values->list.items[i];
         if (value->origin == VALUES_OF_HOST) {
-            (void)buffer_append(out, value->name, strlen(value->name));
-            (void)buffer_append_u8(out, ' ');
+            buffer_append(out, value->name, strlen(value->name));
+            buffer_append_u8(out, ' ');
         }
     }
     return out->err;

@@ -45,7 +45,7 @@ static const char *explain(const json_error_t *error)
 }
 
 /* Copies valid JSON, with quotes around each number. The library would turn 1.10 into 1.1, and round a long PIN. */
-static enum err quote_numbers(const char *text, struct buffer *out)
+static void quote_numbers(const char *text, struct buffer *out)
 {
     bool is_in_string = false;
 
@@ -54,19 +54,18 @@ static enum err quote_numbers(const char *text, struct buffer *out)
         size_t len = *text == '\\' ? 2 : 1;
         if (is_number) {
             len = strspn(text, "-+.eE0123456789");
-            (void)buffer_printf(out, "\"%.*s\"", (int)len, text);
+            buffer_printf(out, "\"%.*s\"", (int)len, text);
         } else {
-            (void)buffer_append(out, text, len);
+            buffer_append(out, text, len);
         }
         is_in_string = is_in_string != (*text == '"');
         text += len;
     }
-    return out->err;
 }
 
 static enum err load(const struct conversion *conversion, const char *text, json_t **out)
 {
-    struct buffer quoted = {0};
+    AUTO(buffer_done) struct buffer quoted = {0};
     json_error_t error;
     json_t *json = json_loads(text, LOAD_FLAGS, &error);
 
@@ -75,11 +74,9 @@ static enum err load(const struct conversion *conversion, const char *text, json
                              explain(&error));
     }
     json_decref(json);
-    if (quote_numbers(text, &quoted) == ERR_OK) {
-        *out = json_loadb((const char *)quoted.data, quoted.len, LOAD_FLAGS, &error);
-    }
-    buffer_done(&quoted);
-    return *out != NULL ? ERR_OK : ERR_MEMORY;
+    quote_numbers(text, &quoted);
+    *out = json_loadb((const char *)quoted.data, quoted.len, LOAD_FLAGS, &error);
+    return ERR_OK;
 }
 
 /* ---- writing ---- */
@@ -87,46 +84,42 @@ static enum err load(const struct conversion *conversion, const char *text, json
 /* True if the parser finds exactly this value in the line. */
 static bool reads_as(const uint8_t *line, size_t len, const char *value)
 {
-    struct buffer error = {0};
+    AUTO(buffer_done) struct buffer error = {0};
+    AUTO(ini_done) struct ini ini;
     struct ini_line found;
-    struct ini ini;
-    bool is_same = ini_parse(line, len, &ini, &error) == ERR_OK;
+    bool is_parsed = ini_parse(line, len, &ini, &error) == ERR_OK;
 
     ini.allows_long_values = true;
-    is_same = is_same && ini_next(&ini, &found, &error) && strcmp(found.value, value) == 0;
-    ini_done(&ini);
-    buffer_done(&error);
-    return is_same;
+    return is_parsed && ini_next(&ini, &found, &error) && strcmp(found.value, value) == 0;
 }
 
-static enum err put_escaped(struct buffer *out, const char *name, const char *value)
+static void put_escaped(struct buffer *out, const char *name, const char *value)
 {
-    (void)buffer_printf(out, VALUES_ESCAPED " %s = '", name);
+    buffer_printf(out, VALUES_ESCAPED " %s = '", name);
     while (*value != '\0') {
         size_t len = strcspn(value, "'");
-        (void)text_escape(out, value, len, /* blanks_too */ false);
+        text_escape(out, value, len, /* blanks_too */ false);
         value += len;
         if (*value != '\0') {
-            (void)buffer_printf(out, "\\x%02x", *value++);
+            buffer_printf(out, "\\x%02x", *value++);
         }
     }
-    (void)buffer_printf(out, "'\n");
-    return out->err;
+    buffer_printf(out, "'\n");
 }
 
-static enum err put_line(struct buffer *out, const char *name, const char *value)
+static void put_line(struct buffer *out, const char *name, const char *value)
 {
     static const char *const quotes[] = {"'", "\"", ""};
     size_t begin = out->len;
 
     for (size_t i = 0; i < sizeof quotes / sizeof quotes[0]; i++) {
-        enum err err = buffer_printf(out, "%s = %s%s%s\n", name, quotes[i], value, quotes[i]);
-        if (err != ERR_OK || reads_as(out->data + begin, out->len - begin, value)) {
-            return err;
+        buffer_printf(out, "%s = %s%s%s\n", name, quotes[i], value, quotes[i]);
+        if (reads_as(out->data + begin, out->len - begin, value)) {
+            return;
         }
         out->len = begin;
     }
-    return put_escaped(out, name, value);
+    put_escaped(out, name, value);
 }
 
 static enum err put_value(struct conversion *conversion, const char *name, const json_t *value)
@@ -139,7 +132,8 @@ static enum err put_value(struct conversion *conversion, const char *name, const
                       conversion->value_count, VALUES_NAME_BYTES_MAX);
     }
     if (json_is_boolean(value)) {
-        return put_line(conversion->out, name, json_is_true(value) ? "true" : "false");
+        put_line(conversion->out, name, json_is_true(value) ? "true" : "false");
+        return ERR_OK;
     }
     if (!json_is_string(value)) {
         return REFUSE(conversion,
@@ -147,22 +141,20 @@ static enum err put_value(struct conversion *conversion, const char *name, const
                       "example with jq",
                       name);
     }
-    return put_line(conversion->out, name, json_string_value(value));
+    put_line(conversion->out, name, json_string_value(value));
+    return ERR_OK;
 }
 
 /* Leaves out the sections if `is_top` is set. */
 static enum err put_values(struct conversion *conversion, json_t *object, bool is_top)
 {
-    enum err err = ERR_OK;
-
-    for (void *at = json_object_iter(object); err == ERR_OK && at != NULL;
-         at = json_object_iter_next(object, at)) {
+    for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
         const json_t *value = json_object_iter_value(at);
         if (!is_top || !json_is_object(value)) {
-            err = put_value(conversion, json_object_iter_key(at), value);
+            TRY(put_value(conversion, json_object_iter_key(at), value));
         }
     }
-    return err;
+    return ERR_OK;
 }
 
 static enum err put_defaults(struct conversion *conversion, json_t *top)
@@ -176,8 +168,8 @@ static enum err put_defaults(struct conversion *conversion, json_t *top)
             return REFUSE(conversion, "a name is repeated in '" DEFAULTS "'; remove one");
         }
     }
-    enum err err = put_values(conversion, top, /* is_top */ true);
-    return err == ERR_OK ? put_values(conversion, defaults, /* is_top */ false) : err;
+    TRY(put_values(conversion, top, /* is_top */ true));
+    return put_values(conversion, defaults, /* is_top */ false);
 }
 
 static enum err put_section(struct conversion *conversion, const char *patterns, json_t *object)
@@ -187,8 +179,8 @@ static enum err put_section(struct conversion *conversion, const char *patterns,
         return REFUSE(conversion,
                       "a nested object is a section, and needs a name such as \"web*, db1\"");
     }
-    enum err err = buffer_printf(conversion->out, "[%s]\n", patterns);
-    return err == ERR_OK ? put_values(conversion, object, /* is_top */ false) : err;
+    buffer_printf(conversion->out, "[%s]\n", patterns);
+    return put_values(conversion, object, /* is_top */ false);
 }
 
 static enum err put_all(struct conversion *conversion, json_t *top)
@@ -196,36 +188,29 @@ static enum err put_all(struct conversion *conversion, json_t *top)
     if (!json_is_object(top)) {
         return REFUSE(conversion, "this JSON is no object; expected {\"NAME\": \"VALUE\", ...}");
     }
-    enum err err = put_defaults(conversion, top);
-    for (void *at = json_object_iter(top); err == ERR_OK && at != NULL;
-         at = json_object_iter_next(top, at)) {
+    TRY(put_defaults(conversion, top));
+    for (void *at = json_object_iter(top); at != NULL; at = json_object_iter_next(top, at)) {
         const char *name = json_object_iter_key(at);
         if (json_is_object(json_object_iter_value(at)) && strcmp(name, DEFAULTS) != 0) {
-            err = put_section(conversion, name, json_object_iter_value(at));
+            TRY(put_section(conversion, name, json_object_iter_value(at)));
         }
     }
-    if (err == ERR_OK && conversion->value_count == 0) {
-        return REFUSE(conversion, SECRETS_ARE_EMPTY);
-    }
-    return err;
+    return conversion->value_count == 0 ? REFUSE(conversion, SECRETS_ARE_EMPTY) : ERR_OK;
 }
 
 /* ---- the interface ---- */
 
 bool secrets_are_json(const struct buffer *bytes)
 {
-    struct buffer error = {0};
-    struct ini decoded;
-    json_t *json = NULL;
+    AUTO(buffer_done) struct buffer error = {0};
+    AUTO(ini_done) struct ini decoded;
+    json_auto_t *json = NULL;
     bool is_json = ini_parse(bytes->data, bytes->len, &decoded, &error) == ERR_OK;
 
     if (is_json && decoded.rest[strspn(decoded.rest, " \t\r\n")] != '{') {
         json = json_loads(decoded.rest, LOAD_FLAGS, /* error */ NULL);
         is_json = json != NULL;
     }
-    json_decref(json);
-    ini_done(&decoded);
-    buffer_done(&error);
     return is_json;
 }
 
@@ -233,17 +218,10 @@ enum err secrets_from_json(const char *name, const struct buffer *json, struct b
                            struct buffer *problem)
 {
     struct conversion conversion = {.name = name, .out = out, .problem = problem};
-    struct ini decoded;
-    json_t *top = NULL;
-    enum err err = ini_parse(json->data, json->len, &decoded, problem);
+    AUTO(ini_done) struct ini decoded;
+    json_auto_t *top = NULL;
 
-    if (err == ERR_OK) {
-        err = load(&conversion, decoded.rest, &top);
-    }
-    if (err == ERR_OK) {
-        err = put_all(&conversion, top);
-    }
-    json_decref(top);
-    ini_done(&decoded);
-    return err;
+    TRY(ini_parse(json->data, json->len, &decoded, problem));
+    TRY(load(&conversion, decoded.rest, &top));
+    return put_all(&conversion, top);
 }

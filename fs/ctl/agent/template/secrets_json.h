@@ -22,7 +22,7 @@
 /* True if the bytes are JSON of any kind, or begin like an object. */
 bool secrets_are_json(const struct buffer *bytes);
 
-/* Appends the lines to `out`. `name` is for the problem. Fails with ERR_CONFIG and a problem as in values.h, or with
- * ERR_MEMORY. */
+/* Appends the lines to `out`, which must have no maximum. `name` is for the problem. Fails with ERR_CONFIG and a problem as
+ * in values.h. */
 enum err secrets_from_json(const char *name, const struct buffer *json, struct buffer *out,
                            struct buffer *problem);

@@ -109,30 +109,25 @@ static enum err check_pair(const struct search *search, const struct values_line
 static enum err check_pattern(const struct search *search, const struct values_line *winner,
                               const char *pattern)
 {
-    enum err err = ERR_OK;
-
-    for (const struct values_line *own = search->values->lines.items; err == ERR_OK && own < winner;
-         own++) {
+    for (const struct values_line *own = search->values->lines.items; own < winner; own++) {
         if (own->value == winner->value && own->section != winner->section &&
             strcmp(own->text, winner->text) != 0) {
-            err = check_pair(search, own, winner, pattern);
+            TRY(check_pair(search, own, winner, pattern));
         }
     }
-    return err;
+    return ERR_OK;
 }
 
 /* ---- the same pattern ---- */
 
 /* Sets `out` to the key for the line's name and a pattern. */
-static enum err make_key(const struct values_line *line, const char *pattern, struct buffer *out)
+static void make_key(const struct values_line *line, const char *pattern, struct buffer *out)
 {
     buffer_clear(out);
-    enum err err = buffer_printf(out, "%zu %s", line->value, pattern);
-
+    buffer_printf(out, "%zu %s", line->value, pattern);
     for (size_t i = 0; i < out->len; i++) {
         out->data[i] = (uint8_t)tolower(out->data[i]);
     }
-    return err;
 }
 
 /* `last` leads from each key of the later lines to the index of its last line, and gains the keys of this one. Refuses the line
@@ -147,15 +142,13 @@ static enum err check_repeat(const struct search *search, size_t index, struct o
     size_t losses = 0;
 
     for (size_t i = 0; i < patterns.count; i++) {
-        if (make_key(line, patterns.items[i], key) != ERR_OK) {
-            return ERR_MEMORY;
-        }
+        make_key(line, patterns.items[i], key);
         const struct omap_entry *later = omap_get(last, key->data, key->len);
         if (later != NULL) {
             memcpy(&winner, later->value, sizeof winner);
             losses += strcmp(values->lines.items[winner].text, line->text) != 0;
-        } else if (omap_put(last, key->data, key->len, &index, sizeof index) != ERR_OK) {
-            return ERR_MEMORY;
+        } else {
+            omap_put(last, key->data, key->len, &index, sizeof index);
         }
     }
     if (losses == 0 || losses < patterns.count) {
@@ -170,13 +163,12 @@ static enum err check_repeat(const struct search *search, size_t index, struct o
 static enum err check_repeats(const struct search *search)
 {
     struct omap *last = omap_new();
-    struct buffer key = {0};
-    enum err err = last != NULL ? ERR_OK : ERR_MEMORY;
+    AUTO(buffer_done) struct buffer key = {0};
+    enum err err = ERR_OK;
 
     for (size_t i = search->values->lines.count; err == ERR_OK && i-- > 0;) {
         err = check_repeat(search, i, last, &key);
     }
-    buffer_done(&key);
     omap_free(last);
     return err;
 }
@@ -184,18 +176,17 @@ static enum err check_repeats(const struct search *search)
 enum err section_order_check(const struct values *values, const char *file, struct buffer *problem)
 {
     const struct search search = {.values = values, .file = file, .problem = problem};
-    enum err err = ERR_OK;
 
-    for (size_t i = 0; err == ERR_OK && i < values->lines.count; i++) {
+    for (size_t i = 0; i < values->lines.count; i++) {
         const struct values_line *line = &values->lines.items[i];
         const struct patterns patterns = patterns_of(values, line);
-        for (size_t k = 0; err == ERR_OK && k < patterns.count; k++) {
+        for (size_t k = 0; k < patterns.count; k++) {
             if (!is_one_host(patterns.items[k])) {
-                err = check_pattern(&search, line, patterns.items[k]);
+                TRY(check_pattern(&search, line, patterns.items[k]));
             }
         }
     }
-    return err == ERR_OK ? check_repeats(&search) : err;
+    return check_repeats(&search);
 }
 
 /* ---- secrets ---- */
@@ -248,12 +239,11 @@ enum err section_order_check_secrets(const struct values *values, const char *fi
                                      struct buffer *problem)
 {
     const struct search search = {.values = values, .file = file, .problem = problem};
-    enum err err = ERR_OK;
 
-    for (size_t i = 0; err == ERR_OK && i < values->lines.count; i++) {
+    for (size_t i = 0; i < values->lines.count; i++) {
         if (values->lines.items[i].origin == VALUES_OF_SECRETS) {
-            err = check_secret(&search, &values->lines.items[i]);
+            TRY(check_secret(&search, &values->lines.items[i]));
         }
     }
-    return err;
+    return ERR_OK;
 }

@@ -10,7 +10,7 @@
  * A later section for fewer hosts is no mistake, and neither are two that only overlap, or two with the same value.
  *
  * Does no I/O. Only a deploy refuses this, because stored versions must render as before. The functions fail with ERR_CONFIG
- * and a problem as in values.h, or with ERR_MEMORY.
+ * and a problem as in values.h.
  */
 #pragma once
 

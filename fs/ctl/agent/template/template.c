@@ -213,7 +213,8 @@ static enum err put(struct rendering *rendering, struct span bytes)
                              "the result exceeds %u MiB; split the file",
                              TEMPLATE_RESULT_BYTES_MAX / MIB);
     }
-    return buffer_append(out, bytes.at, bytes.len);
+    buffer_append(out, bytes.at, bytes.len);
+    return ERR_OK;
 }
 
 static enum err refuse_placeholder(const struct rendering *rendering, const char *place)
@@ -253,9 +254,8 @@ static enum err render_piece(struct rendering *rendering, const struct piece *pi
     }
     value->is_rendered = true;
     rendering->has_secret = rendering->has_secret || value->is_secret;
-    enum err err = put(rendering, piece->literal);
-    return err == ERR_OK ? put(rendering, (struct span){.at = value->text, .len = value->len})
-                         : err;
+    TRY(put(rendering, piece->literal));
+    return put(rendering, (struct span){.at = value->text, .len = value->len});
 }
 
 static enum err begin(struct rendering *rendering)
@@ -276,13 +276,12 @@ static enum err begin(struct rendering *rendering)
 
 static enum err render_all(struct rendering *rendering)
 {
-    enum err err = begin(rendering);
-
-    while (err == ERR_OK && rendering->cursor.rest.len != 0) {
+    TRY(begin(rendering));
+    while (rendering->cursor.rest.len != 0) {
         const struct piece piece = take_piece(&rendering->cursor);
-        err = render_piece(rendering, &piece);
+        TRY(render_piece(rendering, &piece));
     }
-    return err;
+    return ERR_OK;
 }
 
 /* ---- earlier secrets ---- */
@@ -323,57 +322,51 @@ static struct span take_value(struct span *line, const struct piece *next)
     return take(line, line->len - MIN(next->literal.len, line->len));
 }
 
-/* Fails with ERR_INVALID if the line is no result of the pattern. Adds its secrets to `out`, unless that is NULL. */
-static enum err match_line(struct values *values, struct cursor pattern, struct span line,
-                           struct omap *out)
+/* True if the line is a result of the pattern. Adds its secrets to `out`, unless that is NULL. */
+static bool match_line(struct values *values, struct cursor pattern, struct span line,
+                       struct omap *out)
 {
     struct piece piece = take_piece(&pattern);
 
     while (take_exactly(&line, piece.literal)) {
         if (piece.kind != PIECE_NAME) {
-            return ERR_OK;
+            return true;
         }
         const struct piece next = take_piece(&pattern);
         const struct span text = take_value(&line, &next);
-        if (out != NULL && text.len != 0 && is_secret(values, &piece) &&
-            omap_put(out, text.at, text.len, "", 0) != ERR_OK) {
-            return ERR_MEMORY;
+        if (out != NULL && text.len != 0 && is_secret(values, &piece)) {
+            omap_put(out, text.at, text.len, "", 0);
         }
         piece = next;
     }
-    return ERR_INVALID;
+    return false;
 }
 
 /* Sets `out` to the lines of `earlier` that `result` lacks. */
-static enum err find_changed_lines(struct span earlier, struct span result, struct omap *out)
+static void find_changed_lines(struct span earlier, struct span result, struct omap *out)
 {
     while (earlier.len != 0) {
         const struct span line = take_line(&earlier);
-        if (line.len != 0 && omap_put(out, line.at, line.len, "", 0) != ERR_OK) {
-            return ERR_MEMORY;
+        if (line.len != 0) {
+            omap_put(out, line.at, line.len, "", 0);
         }
     }
     while (result.len != 0) {
         const struct span line = take_line(&result);
         omap_remove(out, line.at, line.len);
     }
-    return ERR_OK;
 }
 
-static enum err match_lines(struct values *values, struct cursor pattern, const struct omap *lines,
-                            size_t *comparisons)
+static void match_lines(struct values *values, struct cursor pattern, const struct omap *lines,
+                        size_t *comparisons)
 {
-    enum err err = ERR_OK;
-
     for (const struct omap_entry *entry = omap_seek(lines, "", 0);
-         err == ERR_OK && entry != NULL && ++*comparisons <= COMPARISONS_MAX;
-         entry = omap_next(lines, entry)) {
+         entry != NULL && ++*comparisons <= COMPARISONS_MAX; entry = omap_next(lines, entry)) {
         const struct span line = {.at = (const char *)entry->key, .len = entry->key_len};
-        if (match_line(values, pattern, line, /* out */ NULL) == ERR_OK) {
-            err = match_line(values, pattern, line, values->secrets);
+        if (match_line(values, pattern, line, /* out */ NULL)) {
+            match_line(values, pattern, line, values->secrets);
         }
     }
-    return err;
 }
 
 static bool has_long_secret(const struct values *values)
@@ -450,31 +443,27 @@ enum err template_render(const struct template_file *file, struct values *values
     return err;
 }
 
-enum err template_find_secrets(const struct template_file *file, struct values *values,
-                               const struct buffer *earlier, const struct buffer *result)
+void template_find_secrets(const struct template_file *file, struct values *values,
+                           const struct buffer *earlier, const struct buffer *result)
 {
     struct omap *lines = omap_new();
     size_t comparisons = 0;
-    enum err err =
-        lines != NULL ? find_changed_lines(span_of(earlier), span_of(result), lines) : ERR_MEMORY;
-
     struct cursor pattern;
 
+    find_changed_lines(span_of(earlier), span_of(result), lines);
     (void)read_heading(file, &pattern);
-    for (struct span rest = pattern.rest; err == ERR_OK && rest.len != 0 &&
-                                          omap_count(lines) != 0 &&
-                                          comparisons < COMPARISONS_MAX;) {
+    for (struct span rest = pattern.rest;
+         rest.len != 0 && omap_count(lines) != 0 && comparisons < COMPARISONS_MAX;) {
         pattern.rest = take_line(&rest);
         if (uses_secret(values, pattern)) {
-            err = match_lines(values, pattern, lines, &comparisons);
+            match_lines(values, pattern, lines, &comparisons);
         }
     }
     /* No pattern matches the inner lines of a key. */
-    if (err == ERR_OK && omap_count(lines) != 0 && has_long_secret(values)) {
+    if (omap_count(lines) != 0 && has_long_secret(values)) {
         omap_take(values->secrets, lines);
     }
     omap_free(lines);
-    return err;
 }
 
 bool template_has_heading(const struct template_file *file)

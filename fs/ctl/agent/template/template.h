@@ -3,7 +3,7 @@
  * Replaces each {{ name }} of a template by its value, once (docs/using/templates.md, "Templates"). Does no I/O.
  * A first line such as "# qtmpl: [[ ]]", the "heading", chooses other delimiters, and is no part of the result.
  *
- * The functions fail with ERR_CONFIG and a problem as in values.h, or with ERR_MEMORY.
+ * The functions fail with ERR_CONFIG and a problem as in values.h.
  */
 #pragma once
 
@@ -35,8 +35,8 @@ enum err template_render(const struct template_file *file, struct values *values
 
 /* Adds to values->secrets what an earlier result of this valid template has in the place of secrets. Compares
  * only lines that `result` lacks, and finds nothing for a line of the template that has changed since. */
-enum err template_find_secrets(const struct template_file *file, struct values *values,
-                               const struct buffer *earlier, const struct buffer *result);
+void template_find_secrets(const struct template_file *file, struct values *values,
+                           const struct buffer *earlier, const struct buffer *result);
 
 bool template_has_heading(const struct template_file *file);
 

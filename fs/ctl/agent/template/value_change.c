@@ -47,105 +47,87 @@ struct search {
 
 /* ---- which lines have changed ---- */
 
-static enum err identify_section(struct search *search, const struct values *values, size_t index,
-                                 size_t *out)
+static size_t identify_section(struct search *search, const struct values *values, size_t index)
 {
     const struct values_section *section = &values->sections.items[index];
     struct buffer *key = &search->key;
+    size_t id = omap_count(search->section_ids);
 
     buffer_clear(key);
     for (size_t i = 0; i < section->pattern_count; i++) {
-        (void)buffer_printf(key, "%s ", values->patterns.items[section->first_pattern + i]);
+        buffer_printf(key, "%s ", values->patterns.items[section->first_pattern + i]);
     }
-    if (buffer_append_u8(key, '\0') != ERR_OK || key->err != ERR_OK) {
-        return ERR_MEMORY;
-    }
+    buffer_append_u8(key, '\0');
     const struct omap_entry *known = omap_get(search->section_ids, key->data, key->len);
     if (known != NULL) {
-        memcpy(out, known->value, sizeof *out);
-        return ERR_OK;
+        memcpy(&id, known->value, sizeof id);
+    } else {
+        omap_put(search->section_ids, key->data, key->len, &id, sizeof id);
     }
-    *out = omap_count(search->section_ids);
-    return omap_put(search->section_ids, key->data, key->len, out, sizeof *out);
+    return id;
 }
 
-/* Sets search->key to the place of a line and its value. Returns the length of the first part, or 0 without memory. */
+/* Sets search->key to the place of a line and its value. Returns the length of the first part. */
 static size_t make_key(struct search *search, const struct side *side, size_t index)
 {
     const struct values_line *line = &side->values->lines.items[index];
     size_t section = line->section != VALUES_NONE ? side->section_ids[line->section] : VALUES_NONE;
 
     buffer_clear(&search->key);
-    (void)buffer_printf(&search->key, "%d %zu %s", line->origin, section,
-                        side->values->list.items[line->value].name);
+    buffer_printf(&search->key, "%d %zu %s", line->origin, section,
+                  side->values->list.items[line->value].name);
     size_t len = search->key.len;
-    (void)buffer_printf(&search->key, "=%s", line->text);
-    return search->key.err == ERR_OK ? len : 0;
+    buffer_printf(&search->key, "=%s", line->text);
+    return len;
 }
 
-static enum err open_side(struct search *search, struct side *side)
+static void open_side(struct search *search, struct side *side)
 {
     const struct values *values = side->values;
     const struct buffer *key = &search->key;
 
-    side->section_ids = calloc(values->sections.count + 1, sizeof *side->section_ids);
-    side->states = calloc(values->lines.count + 1, sizeof *side->states);
+    side->section_ids = xcalloc(values->sections.count + 1, sizeof *side->section_ids);
+    side->states = xcalloc(values->lines.count + 1, sizeof *side->states);
     side->keys = omap_new();
-    if (side->section_ids == NULL || side->states == NULL || side->keys == NULL) {
-        return ERR_MEMORY;
-    }
     for (size_t i = 0; i < values->sections.count; i++) {
-        if (identify_section(search, values, i, &side->section_ids[i]) != ERR_OK) {
-            return ERR_MEMORY;
-        }
+        side->section_ids[i] = identify_section(search, values, i);
     }
     for (size_t i = 0; i < values->lines.count; i++) {
         size_t place_len = make_key(search, side, i);
-        if (place_len == 0 || omap_put(side->keys, key->data, place_len, "", 0) != ERR_OK ||
-            omap_put(side->keys, key->data, key->len, "", 0) != ERR_OK) {
-            return ERR_MEMORY;
-        }
+        omap_put(side->keys, key->data, place_len, "", 0);
+        omap_put(side->keys, key->data, key->len, "", 0);
     }
-    return ERR_OK;
 }
 
-static enum err find_counterparts(struct search *search, struct side *side,
-                                  const struct side *other)
+static void find_counterparts(struct search *search, struct side *side, const struct side *other)
 {
     const struct buffer *key = &search->key;
 
     for (size_t i = 0; i < side->values->lines.count; i++) {
         size_t place_len = make_key(search, side, i);
-        if (place_len == 0) {
-            return ERR_MEMORY;
-        }
         if (omap_get(other->keys, key->data, key->len) != NULL) {
             side->states[i].counterpart = COUNTERPART_SAME;
         } else if (omap_get(other->keys, key->data, place_len) != NULL) {
             side->states[i].counterpart = COUNTERPART_EDITED;
         }
     }
-    return ERR_OK;
 }
 
-static enum err open_search(struct search *search)
+static void open_search(struct search *search)
 {
     struct side *before = &search->sides[BEFORE];
     struct side *after = &search->sides[AFTER];
 
     search->section_ids = omap_new();
-    search->olds = calloc(after->values->list.count, sizeof(const struct value *));
-    if (search->section_ids == NULL || search->olds == NULL ||
-        open_side(search, before) != ERR_OK || open_side(search, after) != ERR_OK ||
-        find_counterparts(search, before, after) != ERR_OK ||
-        find_counterparts(search, after, before) != ERR_OK) {
-        return ERR_MEMORY;
-    }
+    search->olds = xcalloc(after->values->list.count, sizeof(const struct value *));
+    open_side(search, before);
+    open_side(search, after);
+    find_counterparts(search, before, after);
+    find_counterparts(search, after, before);
     for (size_t i = 0; i < after->values->list.count; i++) {
         const char *name = after->values->list.items[i].name;
         search->olds[i] = values_find(before->values, name, strlen(name));
     }
-    return ERR_OK;
 }
 
 static void close_search(struct search *search)
@@ -171,57 +153,52 @@ static struct line_state *state_of(const struct side *side, const struct value *
     return value != NULL && value->line != VALUES_NONE ? &side->states[value->line] : NULL;
 }
 
-static enum err note_reach(const struct search *search, struct line_state *state, size_t host,
-                           enum value_reach reach)
+static void note_reach(const struct search *search, struct line_state *state, size_t host,
+                       enum value_reach reach)
 {
     struct changed_line *change = &state->change;
 
-    if (change->reaches == NULL && (change->reaches = calloc(search->host_count, 1)) == NULL) {
-        return ERR_MEMORY;
+    if (change->reaches == NULL) {
+        change->reaches = xcalloc(search->host_count, 1);
     }
     change->reaches[host] = (uint8_t)reach;
     change->host_count++;
-    return ERR_OK;
 }
 
 /* Finds the lines that cause one changed value. If neither has changed, their order has, and the new one counts. */
-static enum err blame(const struct search *search, size_t name, size_t host, enum value_reach reach)
+static void blame(const struct search *search, size_t name, size_t host, enum value_reach reach)
 {
     const struct side *after = &search->sides[AFTER];
     struct line_state *old = state_of(&search->sides[BEFORE], search->olds[name]);
     struct line_state *new = state_of(after, &after->values->list.items[name]);
     bool is_removed = old != NULL && old->counterpart == COUNTERPART_NONE;
 
-    if (is_removed && note_reach(search, old, host, reach) != ERR_OK) {
-        return ERR_MEMORY;
+    if (is_removed) {
+        note_reach(search, old, host, reach);
     }
     if (new != NULL && (!is_removed || new->counterpart != COUNTERPART_SAME)) {
-        return note_reach(search, new, host, reach);
+        note_reach(search, new, host, reach);
     }
-    return ERR_OK;
 }
 
-static enum err examine_host(const struct search *search, const struct value_host *host,
-                             size_t index)
+static void examine_host(const struct search *search, const struct value_host *host, size_t index)
 {
     struct values *after = search->sides[AFTER].values;
-    enum err err = ERR_OK;
 
     value_change_select(search->sides[BEFORE].values, host);
     value_change_select(after, host);
-    for (size_t i = 0; err == ERR_OK && i < after->list.count; i++) {
+    for (size_t i = 0; i < after->list.count; i++) {
         const struct value *value = &after->list.items[i];
         if ((value->is_used || value->may_be_used) &&
             value_change_differs(search->olds[i], value)) {
-            err = blame(search, i, index, host->lists_names ? REACH_YES : REACH_MAYBE);
+            blame(search, i, index, host->lists_names ? REACH_YES : REACH_MAYBE);
         }
     }
-    return err;
 }
 
 /* Moves the lines of one side to `out`. `seen` has the sets of hosts that are listed already. */
-static enum err collect(struct search *search, size_t which, struct omap *seen,
-                        struct changed_lines *out)
+static void collect(struct search *search, size_t which, struct omap *seen,
+                    struct changed_lines *out)
 {
     const struct side *side = &search->sides[which];
 
@@ -235,13 +212,10 @@ static enum err collect(struct search *search, size_t which, struct omap *seen,
         change->number = line->number;
         change->is_removed = which == BEFORE;
         change->name = side->values->list.items[line->value].name;
-        if (omap_put(seen, change->reaches, search->host_count, "", 0) != ERR_OK ||
-            ARRAY_APPEND(out, *change) != ERR_OK) {
-            return ERR_MEMORY;
-        }
+        omap_put(seen, change->reaches, search->host_count, "", 0);
+        ARRAY_APPEND(out, *change);
         change->reaches = NULL;
     }
-    return ERR_OK;
 }
 
 /* ---- the interface ---- */
@@ -268,27 +242,23 @@ bool value_change_differs(const struct value *before, const struct value *after)
     return before->is_secret != after->is_secret || strcmp(old, new) != 0;
 }
 
-enum err value_change_find(struct values *before, struct values *after,
-                           const struct value_host *hosts, size_t host_count,
-                           struct changed_lines *out)
+void value_change_find(struct values *before, struct values *after, const struct value_host *hosts,
+                       size_t host_count, struct changed_lines *out)
 {
     struct search search = {.sides = {[BEFORE].values = before, [AFTER].values = after},
                             .host_count = host_count};
     struct omap *seen = omap_new();
-    enum err err = seen != NULL ? open_search(&search) : ERR_MEMORY;
 
-    for (size_t i = 0; err == ERR_OK && i < host_count; i++) {
-        err = hosts[i].name != NULL ? examine_host(&search, &hosts[i], i) : ERR_OK;
+    open_search(&search);
+    for (size_t i = 0; i < host_count; i++) {
+        if (hosts[i].name != NULL) {
+            examine_host(&search, &hosts[i], i);
+        }
     }
-    if (err == ERR_OK) {
-        err = collect(&search, AFTER, seen, out);
-    }
-    if (err == ERR_OK) {
-        err = collect(&search, BEFORE, seen, out);
-    }
+    collect(&search, AFTER, seen, out);
+    collect(&search, BEFORE, seen, out);
     omap_free(seen);
     close_search(&search);
-    return err;
 }
 
 void changed_lines_done(struct changed_lines *lines)

@@ -48,9 +48,8 @@ void value_change_select(struct values *values, const struct value_host *host);
 bool value_change_differs(const struct value *before, const struct value *after);
 
 /* Fills an empty array with the lines that change a value of several hosts. Only the names count that templates may use in
- * `after`. Of the lines that reach the same hosts, only the first is listed. Fails with ERR_MEMORY. */
-enum err value_change_find(struct values *before, struct values *after,
-                           const struct value_host *hosts, size_t host_count,
-                           struct changed_lines *out);
+ * `after`. Of the lines that reach the same hosts, only the first is listed. */
+void value_change_find(struct values *before, struct values *after, const struct value_host *hosts,
+                       size_t host_count, struct changed_lines *out);
 
 void changed_lines_done(struct changed_lines *lines);

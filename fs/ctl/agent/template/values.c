@@ -45,7 +45,7 @@ struct value *values_find(const struct values *values, const char *name, size_t 
     return &values->list.items[index];
 }
 
-/* Returns NULL if there is no memory, or if the name is too long. The map keeps the name as a C string, after the index. */
+/* Returns NULL if the name is too long. The map keeps the name as a C string, after the index. */
 static struct value *find_or_add(struct values *values, const char *name, size_t len)
 {
     struct value *found = values_find(values, name, len);
@@ -58,14 +58,9 @@ static struct value *find_or_add(struct values *values, const char *name, size_t
     memcpy(row, &index, sizeof index);
     memcpy(row + sizeof index, name, len);
     row[sizeof index + len] = '\0';
-    if (ARRAY_GROW(values->list.items, values->list.capacity, index + 1) != ERR_OK ||
-        omap_put(values->indexes, name, len, row, sizeof index + len + 1) != ERR_OK) {
-        return NULL;
-    }
-    values->list.items[index] = (struct value){
-        .name = (const char *)omap_get(values->indexes, name, len)->value + sizeof index,
-        .line = VALUES_NONE};
-    values->list.count++;
+    omap_put(values->indexes, name, len, row, sizeof index + len + 1);
+    const char *kept = (const char *)omap_get(values->indexes, name, len)->value + sizeof index;
+    ARRAY_APPEND(&values->list, (struct value){.name = kept, .line = VALUES_NONE});
     return &values->list.items[index];
 }
 
@@ -108,17 +103,18 @@ static bool apply_line(struct values *values, size_t index)
 }
 
 /* A service may print a single line of a key. */
-static enum err add_secret(struct omap *secrets, const char *text)
+static void add_secret(struct omap *secrets, const char *text)
 {
-    enum err err = text[0] != '\0' ? omap_put(secrets, text, strlen(text), "", 0) : ERR_OK;
     bool has_lines = strpbrk(text, "\r\n") != NULL;
 
-    while (has_lines && err == ERR_OK && *(text += strspn(text, " \t\r\n")) != '\0') {
+    if (text[0] != '\0') {
+        omap_put(secrets, text, strlen(text), "", 0);
+    }
+    while (has_lines && *(text += strspn(text, " \t\r\n")) != '\0') {
         size_t len = strcspn(text, "\r\n");
-        err = omap_put(secrets, text, len, "", 0);
+        omap_put(secrets, text, len, "", 0);
         text += len;
     }
-    return err;
 }
 
 /* ---- parsing ---- */
@@ -142,14 +138,15 @@ static enum err take_section(struct parser *parser)
     }
     while (patterns != NULL) {
         const char *pattern = strsep(&patterns, ", \t");
-        if (pattern[0] != '\0' && ARRAY_APPEND(&values->patterns, pattern) != ERR_OK) {
-            return ERR_MEMORY;
+        if (pattern[0] != '\0') {
+            ARRAY_APPEND(&values->patterns, pattern);
         }
     }
     section.pattern_count = values->patterns.count - section.first_pattern;
     match_section(values, &section);
     parser->section = values->sections.count;
-    return ARRAY_APPEND(&values->sections, section);
+    ARRAY_APPEND(&values->sections, section);
+    return ERR_OK;
 }
 
 /* Returns the value of the line just above if that has no quotes, or NULL. */
@@ -236,20 +233,16 @@ static bool take_prefix(struct ini_line *line, const char *word)
 static enum err unescape(const struct parser *parser)
 {
     char *value = parser->line.value;
-    struct buffer text = {0};
-    enum err err = text_unescape(&text, value, strlen(value));
+    AUTO(buffer_done) struct buffer text = {0};
+    bool is_valid = text_unescape(&text, value, strlen(value)) == ERR_OK;
 
-    if (err == ERR_OK) {
-        err = buffer_append_u8(&text, '\0');
+    buffer_append_u8(&text, '\0');
+    if (!is_valid || strlen((const char *)text.data) + 1 != text.len) {
+        return REFUSE(parser, "a backslash in an escaped value needs another one, 'n', or 'x' and "
+                              "two hexadecimal digits other than 00");
     }
-    if (err == ERR_INVALID || (err == ERR_OK && strlen((const char *)text.data) + 1 != text.len)) {
-        err = REFUSE(parser, "a backslash in an escaped value needs another one, 'n', or 'x' and "
-                             "two hexadecimal digits other than 00");
-    } else if (err == ERR_OK) {
-        memcpy(value, text.data, text.len);
-    }
-    buffer_done(&text);
-    return err;
+    memcpy(value, text.data, text.len);
+    return ERR_OK;
 }
 
 static enum err take_assignment(struct parser *parser)
@@ -260,17 +253,11 @@ static enum err take_assignment(struct parser *parser)
 
     (void)take_prefix(line, EXPORT);
     bool is_escaped = take_prefix(line, VALUES_ESCAPED);
-    enum err err = check_assignment(parser);
-    if (err == ERR_OK && is_escaped) {
-        err = unescape(parser);
-    }
-    if (err != ERR_OK) {
-        return err;
+    TRY(check_assignment(parser));
+    if (is_escaped) {
+        TRY(unescape(parser));
     }
     struct value *value = find_or_add(values, line->key, strlen(line->key));
-    if (value == NULL) {
-        return ERR_MEMORY;
-    }
     if (file->origin == VALUES_OF_VERSION && value->version_line == 0) {
         value->version_line = line->number;
     }
@@ -283,11 +270,9 @@ static enum err take_assignment(struct parser *parser)
                                       .is_secret = file->is_secret,
                                       .is_escaped = is_escaped,
                                       .has_backticks = line->has_backticks};
-    if (ARRAY_APPEND(&values->lines, added) != ERR_OK) {
-        return ERR_MEMORY;
-    }
+    ARRAY_APPEND(&values->lines, added);
     if (apply_line(values, values->lines.count - 1) && file->is_secret) {
-        return add_secret(values->secrets, added.text);
+        add_secret(values->secrets, added.text);
     }
     return ERR_OK;
 }
@@ -309,15 +294,11 @@ static enum err refuse_malformed(const struct parser *parser)
 
 /* ---- the interface ---- */
 
-enum err values_init(struct values *values, const char *host)
+void values_init(struct values *values, const char *host)
 {
     *values = (struct values){.indexes = omap_new(), .secrets = omap_new()};
-    if (values->indexes == NULL || values->secrets == NULL ||
-        find_or_add(values, "host", strlen("host")) == NULL) {
-        return ERR_MEMORY;
-    }
+    find_or_add(values, "host", strlen("host"));
     values_select(values, host);
-    return ERR_OK;
 }
 
 enum err values_add(struct values *values, const struct values_file *file, struct buffer *problem)
@@ -325,22 +306,17 @@ enum err values_add(struct values *values, const struct values_file *file, struc
     struct parser parser = {
         .values = values, .file = file, .problem = problem, .section = VALUES_NONE};
     struct ini *ini = &values->files[file->origin];
-    struct buffer error = {0};
-    enum err err = ini_parse(file->bytes->data, file->bytes->len, ini, &error);
+    AUTO(buffer_done) struct buffer error = {0};
 
-    if (err == ERR_CONFIG && error.len != 0) {
-        err = values_refuse(problem, file->name, ini->line, "%s", (const char *)error.data);
+    if (ini_parse(file->bytes->data, file->bytes->len, ini, &error) != ERR_OK) {
+        return values_refuse(problem, file->name, ini->line, "%s", (const char *)error.data);
     }
     ini->allows_long_values = true;
-    while (err == ERR_OK && ini_next(ini, &parser.line, &error)) {
-        err = parser.line.section != NULL ? take_section(&parser) : take_assignment(&parser);
+    while (ini_next(ini, &parser.line, &error)) {
+        TRY(parser.line.section != NULL ? take_section(&parser) : take_assignment(&parser));
         parser.previous = parser.line;
     }
-    if (err == ERR_OK && error.len != 0) {
-        err = refuse_malformed(&parser);
-    }
-    buffer_done(&error);
-    return err;
+    return error.len != 0 ? refuse_malformed(&parser) : ERR_OK;
 }
 
 void values_select(struct values *values, const char *host)
@@ -467,7 +443,10 @@ enum err values_refuse(struct buffer *problem, const char *file, int line, const
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    enum err err = line != 0 ? buffer_printf(problem, "%s:%d: %s", file, line, text)
-                             : buffer_printf(problem, "%s: %s", file, text);
-    return err == ERR_OK ? ERR_CONFIG : ERR_MEMORY;
+    if (line != 0) {
+        buffer_printf(problem, "%s:%d: %s", file, line, text);
+    } else {
+        buffer_printf(problem, "%s: %s", file, text);
+    }
+    return ERR_CONFIG;
 }

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "common/base/array.h"
+#include "common/base/memory.h"
 #include "common/base/nearest.h"
 #include "common/base/omap.h"
 #include "common/host/ini.h"
@@ -85,11 +86,10 @@ struct values {
     struct omap *secrets;         /* for mask.h: this host's secret values */
 };
 
-/* Defines `host`, which must outlive the values. Fails with ERR_MEMORY. Call values_done in any case. */
-enum err values_init(struct values *values, const char *host);
+/* Defines `host`, which must outlive the values. */
+void values_init(struct values *values, const char *host);
 
-/* Adds at most one file of each origin. The last value of a name wins. Fails with ERR_CONFIG and a problem, or with
- * ERR_MEMORY. */
+/* Adds at most one file of each origin. The last value of a name wins. Fails with ERR_CONFIG and a problem. */
 enum err values_add(struct values *values, const struct values_file *file, struct buffer *problem);
 
 /* Gives each name its value for another host, which must outlive that use. Leaves `secrets` as it is. */
@@ -125,6 +125,6 @@ const char *values_find_meant(const struct values *values, const struct value *u
 
 void values_done(struct values *values);
 
-/* Appends "FILE:LINE: " and the text to `problem`, without the line if that is 0. Returns ERR_CONFIG or ERR_MEMORY. */
+/* Appends "FILE:LINE: " and the text to `problem`, without the line if that is 0. Returns ERR_CONFIG. */
 enum err values_refuse(struct buffer *problem, const char *file, int line, const char *format, ...)
     __attribute__((format(printf, 4, 5)));

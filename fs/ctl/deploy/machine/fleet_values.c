@@ -72,17 +72,15 @@ static int narrowest_first(const void *a, const void *b)
 enum err fleet_add_lines(struct fleet *fleet, const struct fleet_group *group, const char *dir,
                          struct values *before, struct values *after)
 {
-    struct value_host *hosts = calloc(group->count, sizeof *hosts);
-    char(*names)[HOST_NAME_BYTES_MAX + 1] = calloc(group->count, sizeof *names);
+    struct value_host *hosts = xcalloc(group->count, sizeof *hosts);
+    char(*names)[HOST_NAME_BYTES_MAX + 1] = xcalloc(group->count, sizeof *names);
     struct changed_lines changes = {0};
-    enum err err = ERR_MEMORY;
+    enum err err = ERR_OK;
 
-    if (hosts != NULL && names != NULL) {
-        for (size_t i = 0; i < group->count; i++) {
-            hosts[i] = fleet_value_host(&group->hosts[i], names[i]);
-        }
-        err = value_change_find(before, after, hosts, group->count, &changes);
+    for (size_t i = 0; i < group->count; i++) {
+        hosts[i] = fleet_value_host(&group->hosts[i], names[i]);
     }
+    value_change_find(before, after, hosts, group->count, &changes);
     for (size_t i = 0; err == ERR_OK && i < changes.count; i++) {
         err = add_line(fleet, group, dir, &changes.items[i]);
     }
