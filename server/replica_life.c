@@ -31,68 +31,64 @@
 #include "server/zk/zk.h"
 
 /* Parses the default ACL, which the configuration has already validated. */
-static enum err default_acl_read(struct replica *replica, const char *text)
+static void default_acl_read(struct replica *replica, const char *text)
 {
-    enum err err = text[0] != '\0' ? acl_parse(text, strlen(text), &replica->default_acl) : ERR_OK;
-    replica->is_free_of_modes = err == ERR_OK && replica->default_acl.len != 0 &&
-                                acl_is_open(replica->default_acl.data, replica->default_acl.len);
-    return err;
-}
-
-/* Creates the modules that need nothing but memory. Returns false if out of memory. */
-static bool make_modules(struct replica *replica)
-{
-    const struct replica_options *options = &replica->options;
-    return (replica->loop = calloc(1, sizeof *replica->loop)) != NULL &&
-           (replica->agreed_time = calloc(1, sizeof *replica->agreed_time)) != NULL &&
-           (replica->agreement = calloc(1, sizeof *replica->agreement)) != NULL &&
-           (replica->peers = calloc(1, sizeof *replica->peers)) != NULL &&
-           (replica->reports = calloc(1, sizeof *replica->reports)) != NULL &&
-           (replica->audit = audit_new()) != NULL && (replica->clients = clients_new()) != NULL &&
-           (replica->waits = waits_new()) != NULL &&
-           (replica->host_records = host_records_new()) != NULL &&
-           (replica->leases = leases_new()) != NULL &&
-           (replica->sessions = sessions_new()) != NULL &&
-           (replica->promises = promises_new()) != NULL &&
-           (replica->subtrees = subtrees_new()) != NULL &&
-           (replica->recent_data = recent_data_new()) != NULL &&
-           (replica->proposals = proposals_new(options->seed)) != NULL &&
-           (replica->feeds = feeds_new()) != NULL &&
-           (replica->zk = zk_new(&options->zookeeper)) != NULL;
-}
-
-/* Creates the tree and the modules that depend on it. Returns false if out of memory. */
-static bool make_modules_of_tree(struct replica *replica, const struct kv *kv)
-{
-    replica->tree = tree_new(kv);
-    if (replica->tree == NULL) {
-        return false;
+    if (text[0] == '\0') {
+        return;
     }
+    CHECK(acl_parse(text, strlen(text), &replica->default_acl) == ERR_OK);
+    replica->is_free_of_modes = replica->default_acl.len != 0 &&
+                                acl_is_open(replica->default_acl.data, replica->default_acl.len);
+}
+
+static void make_modules(struct replica *replica)
+{
+    replica->loop = xcalloc(1, sizeof *replica->loop);
+    replica->agreed_time = xcalloc(1, sizeof *replica->agreed_time);
+    replica->agreement = xcalloc(1, sizeof *replica->agreement);
+    replica->peers = xcalloc(1, sizeof *replica->peers);
+    replica->reports = xcalloc(1, sizeof *replica->reports);
+    replica->audit = audit_new();
+    replica->clients = clients_new();
+    replica->waits = waits_new();
+    replica->host_records = host_records_new();
+    replica->leases = leases_new();
+    replica->sessions = sessions_new();
+    replica->promises = promises_new();
+    replica->subtrees = subtrees_new();
+    replica->recent_data = recent_data_new();
+    replica->proposals = proposals_new(replica->options.seed);
+    replica->feeds = feeds_new();
+    replica->zk = zk_new(&replica->options.zookeeper);
+}
+
+static void make_modules_of_tree(struct replica *replica)
+{
     replica->origin = tree_origin(replica->tree);
     replica->applied_index = tree_applied_index(replica->tree);
     replica->removed_nodes = removed_nodes_new(replica->tree, replica->promises);
     replica->recent_changes =
         recent_changes_new(replica->applied_index, RECENT_CHANGES_MAX, RECENT_CHANGES_BYTES_MAX);
-    return replica->removed_nodes != NULL && replica->recent_changes != NULL;
 }
 
 struct replica *replica_new(const struct replica_options *options, const struct replica_env *env,
                             const struct kv *kv, uint64_t now_ms)
 {
-    struct replica *replica = calloc(1, sizeof *replica);
-    if (replica == NULL) {
+    struct tree *tree = tree_new(kv);
+
+    if (tree == NULL) {
         return NULL;
     }
+    struct replica *replica = xcalloc(1, sizeof *replica);
+    replica->tree = tree;
     replica->env = *env;
     replica->options = *options;
     replica->identity = options->identity;
     replica->now_ms = now_ms;
     replica->started_ms = now_ms;
-    if (!make_modules(replica) || !make_modules_of_tree(replica, kv) ||
-        default_acl_read(replica, options->zookeeper.default_acl) != ERR_OK) {
-        replica_free(replica);
-        return NULL;
-    }
+    make_modules(replica);
+    make_modules_of_tree(replica);
+    default_acl_read(replica, options->zookeeper.default_acl);
     replica->loop->deadline_ms = now_ms;
     replica->loop->serving_index = UINT64_MAX;
     members_follow(replica, /* before the first entry */ 0);
@@ -124,7 +120,7 @@ void replica_free(struct replica *replica)
     free(replica->peers);
     free(replica->agreement);
     free(replica->agreed_time);
-    raft_entry_unref(replica->loop != NULL ? replica->loop->unfinished : NULL);
+    raft_entry_unref(replica->loop->unfinished);
     free(replica->loop);
     tree_free(replica->tree);
     raft_free(replica->raft);
@@ -136,7 +132,8 @@ void replica_free(struct replica *replica)
 /* Called at startup for each session in the tree. Adds the session to the session table. */
 static bool session_found(void *arg, const struct tree_session *session)
 {
-    return leases_take_session(arg, session) == ERR_OK;
+    leases_take_session(arg, session);
+    return true;
 }
 
 /* True if the log matches the tree. The log must begin no later than applied_index + 1, and must end no earlier than
@@ -167,12 +164,8 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
         return ERR_CORRUPT;
     }
     struct newest_members newest;
-    enum err err =
-        newest_members_find(replica->tree, &replica->identity.founders, state->last_index,
-                            replica->env.log_read, replica->env.context, &newest);
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(newest_members_find(replica->tree, &replica->identity.founders, state->last_index,
+                            replica->env.log_read, replica->env.context, &newest));
     struct raft_start start = {
         .term = state->term,
         .vote = state->vote,
@@ -188,10 +181,7 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
         .members_before_index = newest.before_index,
         .now_ms = now_ms,
     };
-    err = losses_check(replica, state, &newest, &start);
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(losses_check(replica, state, &newest, &start));
     const struct raft_config config = {
         .id = replica->identity.id,
         .incarnation = replica->identity.incarnation,
@@ -207,9 +197,6 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
     tree_sessions(replica->tree, 0, session_found, replica);
     sessions_check_keys(replica->sessions, replica->tree);
     replica->raft = raft_new(&config, &start);
-    if (replica->raft == NULL) {
-        return ERR_MEMORY;
-    }
     members_follow(replica, start.members_index);
     audit_started(replica);
     return ERR_OK;

@@ -162,7 +162,7 @@ struct replica_env {
     /* Resumes reading from a client that is below its limits again. */
     void (*client_resume)(void *context, struct client_conn *conn);
     /* Access to the log. The first two correspond to log_thread_submit and log_read. */
-    enum err (*log_submit)(void *context, const struct log_save *save);
+    void (*log_submit)(void *context, const struct log_save *save);
     enum err (*log_read)(void *context, uint64_t index, size_t bytes_max, size_t count_max,
                          struct raft_entry **out, size_t *out_count);
     enum err (*log_term)(void *context, uint64_t index, uint64_t *out_term);
@@ -211,7 +211,7 @@ struct replica_env {
      * iteration is used. */
     uint64_t (*clock_us)(void *context);
     /* Processes one SASL token of a client. *login is NULL at the first step. Fails with ERR_ACCESS if the login is
-     * refused, or with ERR_MEMORY. This callback is NULL if SASL is not configured. */
+     * refused. This callback is NULL if SASL is not configured. */
     enum err (*login_step)(void *context, struct login **login, const void *token, size_t len,
                            struct login_answer *out);
     void (*login_free)(void *context, struct login *login);

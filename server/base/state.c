@@ -12,11 +12,7 @@
 enum err replica_step(const struct replica *replica, struct raft_event *event)
 {
     event->now_ms = replica->now_ms;
-    enum err err = raft_step(replica->raft, event);
-    if (err == ERR_MEMORY) {
-        replica->env.fail(replica->env.context, err, "consensus step");
-    }
-    return err;
+    return raft_step(replica->raft, event);
 }
 
 void replica_signal(const struct replica *replica, struct raft_event event)
@@ -42,9 +38,6 @@ enum err replica_pack(const Wire__Command *command, struct raft_entry **out)
         return ERR_TOO_BIG;
     }
     *out = raft_entry_new(RAFT_ENTRY_COMMAND, /* data */ NULL, len);
-    if (*out == NULL) {
-        return ERR_MEMORY;
-    }
     wire_pack_to(&command->base, (*out)->data, len);
     return ERR_OK;
 }
@@ -62,10 +55,6 @@ static enum err append(const struct replica *replica, struct raft_entry *entry)
 enum err replica_propose(const struct replica *replica, const void *bytes, size_t len)
 {
     struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, bytes, len);
-    if (entry == NULL) {
-        replica->env.fail(replica->env.context, ERR_MEMORY, "new entry");
-        return ERR_MEMORY;
-    }
     enum err err = append(replica, entry);
     raft_entry_unref(entry);
     return err;

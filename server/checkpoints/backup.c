@@ -43,6 +43,9 @@ static enum err gzip_error(gzFile file)
     int code = Z_OK;
 
     (void)gzerror(file, &code);
+    if (code == Z_MEM_ERROR) {
+        memory_exhausted();
+    }
     return code == Z_ERRNO && err_from_errno(errno) == ERR_NO_SPACE ? ERR_NO_SPACE : ERR_IO;
 }
 
@@ -85,12 +88,9 @@ static void mark_row(struct writing *writing, const uint8_t *key, size_t key_len
 
     put_be32(head, (uint32_t)key_len + 1);
     put_be32(head + 4, (uint32_t)value_len);
-    if (buffer_append(marked, head, sizeof head) != ERR_OK ||
-        buffer_append(marked, key, key_len) != ERR_OK ||
-        buffer_append(marked, value, value_len) != ERR_OK) {
-        writing->err = ERR_MEMORY;
-        return;
-    }
+    buffer_append(marked, head, sizeof head);
+    buffer_append(marked, key, key_len);
+    buffer_append(marked, value, value_len);
     tree_key_row_drop_secret(key, key_len, marked->data + marked->len - value_len, value_len,
                              zeros);
     writing->count++;
@@ -130,10 +130,10 @@ static bool write_row(void *arg, const uint8_t *key, size_t key_len, const uint8
 
 static void write_head(struct writing *writing, struct tree *tree)
 {
-    struct buffer head = {0};
+    AUTO(buffer_done) struct buffer head = {0};
     const struct lineage lineage = tree_origin(tree).lineage;
     const uint8_t *id = lineage.is_known ? lineage.id : writing->work->ensemble;
-    writing->err = buffer_printf(
+    buffer_printf(
         &head,
         BACKUP_FIRST_LINE "release %s\nfeature_level %" PRIu32 "\nindex %" PRIu64 "\nterm %" PRIu64
                           "\ntime_ns %" PRId64 "\nnodes %" PRIu64 "\ndata_bytes %" PRIu64
@@ -142,7 +142,6 @@ static void write_head(struct writing *writing, struct tree *tree)
         tree_applied_time_ns(tree), tree_node_count(tree), tree_data_bytes(tree),
         writing->work->with_keys ? 1 : 0, get_be64(id), get_be64(id + 8));
     write_bytes(writing, head.data, head.len);
-    buffer_done(&head);
 }
 
 static enum err write_rows(void *arg, struct tree *tree, const struct kv *kv)
@@ -167,14 +166,12 @@ static enum err write_rows(void *arg, struct tree *tree, const struct kv *kv)
 enum err backup_write(const struct backup_work *work)
 {
     int fd = fcntl(work->fd, F_DUPFD_CLOEXEC, 0); /* gzclose closes it */
+    if (fd < 0) {
+        return err_from_errno(errno);
+    }
     struct writing writing = {.work = work,
                               .free_bytes_min = free_bytes_min(work->store),
-                              .file = fd >= 0 ? gzdopen(fd, "wb1") : NULL};
-
-    if (writing.file == NULL) {
-        (void)disk_close(fd, 0);
-        return ERR_MEMORY;
-    }
+                              .file = memory_or_end(gzdopen(fd, "wb1"))};
     (void)gzbuffer(writing.file, GZIP_BYTES);
     enum err err = inspect_store(work->store, write_rows, &writing);
     buffer_done(&writing.marked);

@@ -35,7 +35,7 @@ struct backup_work {
     atomic_bool *stop; /* any thread can set this flag; the backup then fails with ERR_CANCELED */
 };
 
-/* Writes the backup. Fails with ERR_IO, ERR_MEMORY or ERR_CANCELED. Fails with ERR_NO_SPACE if the disk of the checkpoint
+/* Writes the backup. Fails with ERR_IO or ERR_CANCELED. Fails with ERR_NO_SPACE if the disk of the checkpoint
  * is filling up meanwhile. May be called on any thread. */
 enum err backup_write(const struct backup_work *work);
 

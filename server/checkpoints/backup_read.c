@@ -27,7 +27,7 @@ struct reading {
 
 static enum err refuse(const struct reading *reading, enum err err, const char *why)
 {
-    (void)buffer_printf(reading->error, "%s: %s", reading->path, why);
+    buffer_printf(reading->error, "%s: %s", reading->path, why);
     return err;
 }
 
@@ -116,24 +116,24 @@ static enum err read_rows(const struct reading *reading, const struct kv *to,
 enum err backup_read(const char *path, const struct kv *to, void (*each_mib)(void *arg), void *arg,
                      struct lineage *out_lineage, struct buffer *error)
 {
+    AUTO_FREE uint8_t *row = xmalloc(ROW_BYTES_MAX);
     struct reading reading = {
-        .path = path, .file = gzopen(path, "rbe"), .error = error, .row = malloc(ROW_BYTES_MAX)};
-    enum err err = ERR_OK;
+        .path = path, .file = gzopen(path, "rbe"), .error = error, .row = row};
+    int code = Z_OK;
 
-    if (reading.file == NULL || reading.row == NULL) {
-        err =
-            refuse(&reading, ERR_IO, reading.row == NULL ? err_text(ERR_MEMORY) : strerror(errno));
-    } else {
-        (void)gzbuffer(reading.file, GZIP_BYTES);
-        err = read_head(&reading, out_lineage);
-        if (err == ERR_OK) {
-            err = read_rows(&reading, to, each_mib, arg);
-        }
+    if (reading.file == NULL) {
+        return refuse(&reading, ERR_IO, strerror(errno));
     }
-    if (reading.file != NULL) {
-        (void)gzclose(reading.file);
+    (void)gzbuffer(reading.file, GZIP_BYTES);
+    enum err err = read_head(&reading, out_lineage);
+    if (err == ERR_OK) {
+        err = read_rows(&reading, to, each_mib, arg);
     }
-    free(reading.row);
+    (void)gzerror(reading.file, &code);
+    if (code == Z_MEM_ERROR) {
+        memory_exhausted(); /* The file is not damaged. */
+    }
+    (void)gzclose(reading.file);
     return err;
 }
 

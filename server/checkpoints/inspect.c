@@ -45,7 +45,7 @@ static enum err inspect(const struct store_options *options,
     }
     struct reader reader = {.read = read, .arg = arg, .kv = store_kv(store)};
     reader.tree = tree_new(&reader.kv);
-    err = reader.tree != NULL ? tree_try(reader.tree, call_reader, &reader) : ERR_MEMORY;
+    err = reader.tree != NULL ? tree_try(reader.tree, call_reader, &reader) : ERR_CORRUPT;
     if (store_is_damaged(store)) {
         err = ERR_CORRUPT;
     }

@@ -97,18 +97,16 @@ static void fail(struct saver *saver, enum err err)
 struct saver *saver_new(uv_loop_t *loop, struct store *store, const char *data,
                         const uint8_t *ensemble)
 {
-    struct saver *saver = calloc(1, sizeof(*saver));
+    struct saver *saver = xcalloc(1, sizeof(*saver));
 
-    if (saver != NULL) {
-        saver->loop = loop;
-        saver->store = store;
-        saver->ensemble = ensemble;
-        saver->read_fd = -1;
-        saver->now_ms = clock_monotonic_ms();
-        (void)snprintf(saver->checkpoint, sizeof(saver->checkpoint), "%s/saving", data);
-        (void)snprintf(saver->file, sizeof(saver->file), "%s/saved", data);
-        discard(saver);
-    }
+    saver->loop = loop;
+    saver->store = store;
+    saver->ensemble = ensemble;
+    saver->read_fd = -1;
+    saver->now_ms = clock_monotonic_ms();
+    (void)snprintf(saver->checkpoint, sizeof(saver->checkpoint), "%s/saving", data);
+    (void)snprintf(saver->file, sizeof(saver->file), "%s/saved", data);
+    discard(saver);
     return saver;
 }
 
@@ -248,11 +246,7 @@ static enum err read_pipe(struct saver *saver, bool *out_is_end)
 {
     saver->sent_offset += saver->sent.len;
     buffer_clear(&saver->sent);
-    uint8_t *room = buffer_reserve(&saver->sent, PIPE_BYTES);
-    if (room == NULL) {
-        return ERR_MEMORY;
-    }
-    ssize_t len = read(saver->read_fd, room, PIPE_BYTES);
+    ssize_t len = read(saver->read_fd, buffer_reserve(&saver->sent, PIPE_BYTES), PIPE_BYTES);
     saver->sent.len = len > 0 ? (size_t)len : 0;
     /* The pipe also ends after a failure, so only the state tells that the backup is complete. */
     *out_is_end = len == 0 && saver->state == SAVER_READY;

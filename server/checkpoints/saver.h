@@ -16,8 +16,8 @@
 
 struct saver;
 
-/* Creates the saver, and removes the files that an earlier process left behind. `data` is the data directory. Returns NULL
- * if out of memory. `ensemble` points to the id of the ensemble, and must outlive the saver. */
+/* Creates the saver, and removes the files that an earlier process left behind. `data` is the data directory.
+ * `ensemble` points to the id of the ensemble, and must outlive the saver. */
 struct saver *saver_new(uv_loop_t *loop, struct store *store, const char *data,
                         const uint8_t *ensemble);
 

@@ -35,16 +35,13 @@ struct scrubber *scrubber_new(uv_loop_t *loop, struct store *store, const char *
                               const struct scrubber_env *env)
 {
     char file[SAVE_PATH_BYTES];
-    struct scrubber *scrubber = malloc(sizeof *scrubber);
+    struct scrubber *scrubber = xmalloc(sizeof *scrubber);
 
-    if (scrubber != NULL) {
-        *scrubber =
-            (struct scrubber){.loop = loop, .store = store, .env = *env, .work.data = scrubber};
-        (void)snprintf(file, sizeof file, "%s/store/CURRENT", data);
-        scrubber->allows_direct = disk_allows_direct(file);
-        (void)snprintf(scrubber->dir, sizeof scrubber->dir, "%s/scrubbing", data);
-        (void)disk_remove_dir(scrubber->dir);
-    }
+    *scrubber = (struct scrubber){.loop = loop, .store = store, .env = *env, .work.data = scrubber};
+    (void)snprintf(file, sizeof file, "%s/store/CURRENT", data);
+    scrubber->allows_direct = disk_allows_direct(file);
+    (void)snprintf(scrubber->dir, sizeof scrubber->dir, "%s/scrubbing", data);
+    (void)disk_remove_dir(scrubber->dir);
     return scrubber;
 }
 

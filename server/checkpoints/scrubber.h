@@ -21,7 +21,7 @@ struct scrubber_env {
     void (*ended)(void *context, uint64_t index, bool has_damaged_file);
 };
 
-/* `data` is the data directory. Returns NULL if out of memory. */
+/* `data` is the data directory. */
 struct scrubber *scrubber_new(uv_loop_t *loop, struct store *store, const char *data,
                               const struct scrubber_env *env);
 

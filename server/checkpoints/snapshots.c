@@ -161,19 +161,17 @@ struct bulk_events snapshots_events(struct snapshots *snapshots)
 
 struct snapshots *snapshots_new(const char *data, void (*complete)(void *arg), void *arg)
 {
-    struct snapshots *snapshots = calloc(1, sizeof(*snapshots));
+    struct snapshots *snapshots = xcalloc(1, sizeof(*snapshots));
 
-    if (snapshots != NULL) {
-        snapshots->data = data;
-        snapshots->complete = complete;
-        snapshots->arg = arg;
-    }
+    snapshots->data = data;
+    snapshots->complete = complete;
+    snapshots->arg = arg;
     return snapshots;
 }
 
-enum err snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct replica *replica,
-                        struct store *store, struct peer_conns *peers,
-                        const struct scrubber_env *scrubs)
+void snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct replica *replica,
+                    struct store *store, struct peer_conns *peers,
+                    const struct scrubber_env *scrubs)
 {
     const struct snapshot_sender_env env = {
         .context = snapshots,
@@ -190,10 +188,6 @@ enum err snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct rep
     snapshots->receiver = snapshot_receiver_new(loop, peers, snapshots->data, &receiver_env);
     snapshots->saver = saver_new(loop, store, snapshots->data, replica_ensemble(replica));
     snapshots->scrubber = scrubber_new(loop, store, snapshots->data, scrubs);
-    return snapshots->scrubber != NULL && snapshots->sender != NULL &&
-                   snapshots->receiver != NULL && snapshots->saver != NULL
-               ? ERR_OK
-               : ERR_MEMORY;
 }
 
 enum err snapshots_save(struct snapshots *snapshots, const Wire__Save *wanted,

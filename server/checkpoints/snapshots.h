@@ -18,16 +18,16 @@ struct scrubber_env;
 struct snapshots;
 
 /* `data` is the data directory. `complete` is called once, when a received snapshot is ready to be installed by a restart.
- * The arguments must outlive the result. Returns NULL if out of memory. */
+ * The arguments must outlive the result. */
 struct snapshots *snapshots_new(const char *data, void (*complete)(void *arg), void *arg);
 
 /* The callbacks for peer_conns_new. */
 struct bulk_events snapshots_events(struct snapshots *snapshots);
 
 /* Completes the setup. Call before the loop runs. */
-enum err snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct replica *replica,
-                        struct store *store, struct peer_conns *peers,
-                        const struct scrubber_env *scrubs);
+void snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct replica *replica,
+                    struct store *store, struct peer_conns *peers,
+                    const struct scrubber_env *scrubs);
 
 /* ---- struct replica_env ---- */
 void snapshots_wanted(struct snapshots *snapshots, uint64_t replica);

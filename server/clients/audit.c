@@ -423,17 +423,13 @@ static void give_up_oldest(struct replica *replica)
     free(departed);
 }
 
-/* Turns the proposals of the client into orphans, and moves client->audit to their copy of the client. Returns false if
- * out of memory. */
-static bool adopt(struct replica *replica, struct client *client)
+/* Turns the proposals of the client into orphans, and moves client->audit to their copy of the client. */
+static void adopt(struct replica *replica, struct client *client)
 {
     struct audit *audit = replica->audit;
-    struct departed_client *departed = calloc(1, sizeof *departed);
+    struct departed_client *departed = xcalloc(1, sizeof *departed);
     const struct proposal *proposal = NULL;
 
-    if (departed == NULL) {
-        return false;
-    }
     audit_describe_client(client);
     departed->due_ms = replica->now_ms + ORPHAN_MS;
     departed->client.epoch = client->epoch;
@@ -445,27 +441,24 @@ static bool adopt(struct replica *replica, struct client *client)
     {
         struct proposal orphan = *proposal;
         orphan.client = &departed->client;
+        if (!is_audited(proposal)) {
+            continue;
+        }
         /* An orphan with the same key is kept, because it may be another command of an earlier epoch. */
-        if (is_audited(proposal) && (proposals_find(audit->orphans, &orphan.key) != NULL ||
-                                     proposals_add(audit->orphans, &orphan) != ERR_OK)) {
+        if (proposals_find(audit->orphans, &orphan.key) != NULL) {
             log_unknown(replica, &orphan);
+        } else {
+            proposals_add(audit->orphans, &orphan);
         }
     }
-    return true;
 }
 
 void audit_client_closed(struct replica *replica, struct client *client)
 {
     struct audit *audit = replica->audit;
-    const struct proposal *proposal = NULL;
 
-    if (!LIST_EMPTY(&client->proposals) && !adopt(replica, client)) {
-        LIST_FOREACH(proposal, &client->proposals, in_client)
-        {
-            if (is_audited(proposal)) {
-                log_unknown(replica, proposal);
-            }
-        }
+    if (!LIST_EMPTY(&client->proposals)) {
+        adopt(replica, client);
     }
     client_audit_done(&client->audit);
     while (audit->departed_count > DEPARTED_MAX ||
@@ -498,12 +491,9 @@ void audit_started(struct replica *replica)
 
 struct audit *audit_new(void)
 {
-    struct audit *audit = calloc(1, sizeof *audit);
+    struct audit *audit = xcalloc(1, sizeof *audit);
 
-    if (audit == NULL || (audit->orphans = proposals_new(/* seed */ 0)) == NULL) {
-        free(audit);
-        return NULL;
-    }
+    audit->orphans = proposals_new(/* seed */ 0);
     TAILQ_INIT(&audit->departed);
     return audit;
 }

@@ -24,11 +24,11 @@ struct audit {
     uint64_t left_out;
 };
 
-struct audit *audit_new(void); /* Returns NULL if out of memory. */
+struct audit *audit_new(void);
 /* Logs the remaining commands with an unknown outcome. Call after the clients are closed, and before the tree is freed. */
 void audit_free(struct replica *replica);
 
-/* Call for each change of an applied command, in order. `record` has its paths, or is NULL if memory ran out. */
+/* Call for each change of an applied command, in order. `record` has its paths, or is NULL if they are unknown. */
 void audit_change(struct replica *replica, const struct tree_result *result, size_t at,
                   const struct change_record *record);
 /* Call after these changes, and before the proposal with this key is removed. */

@@ -35,17 +35,16 @@ bool audit_is_refusal(enum err err)
 
 /* ---- fields ---- */
 
-/* The buffer remembers an error, which audit_line_end checks. */
 static void put(struct buffer *text, const char *word)
 {
-    (void)buffer_append(text, word, strlen(word));
+    buffer_append(text, word, strlen(word));
 }
 
 static void put_name(struct buffer *text, const char *name)
 {
-    (void)buffer_append_u8(text, ' ');
+    buffer_append_u8(text, ' ');
     put(text, name);
-    (void)buffer_append_u8(text, '=');
+    buffer_append_u8(text, '=');
 }
 
 static bool is_plain(const uint8_t *bytes, size_t len)
@@ -63,12 +62,12 @@ static void put_escaped(struct buffer *text, const uint8_t *bytes, size_t len)
     const uint8_t *quote = NULL;
 
     while ((quote = memchr(bytes, '"', len)) != NULL) {
-        (void)text_escape(text, bytes, (size_t)(quote - bytes), /* blanks too */ true);
+        text_escape(text, bytes, (size_t)(quote - bytes), /* blanks too */ true);
         put(text, "\\x22");
         len -= (size_t)(quote - bytes) + 1;
         bytes = quote + 1;
     }
-    (void)text_escape(text, bytes, len, /* blanks too */ true);
+    text_escape(text, bytes, len, /* blanks too */ true);
 }
 
 void audit_put_text(struct buffer *text, const char *name, const void *bytes, size_t len)
@@ -79,7 +78,7 @@ void audit_put_text(struct buffer *text, const char *name, const void *bytes, si
     if (len == 0) {
         put(text, "-");
     } else if (is_plain(bytes, shown)) {
-        (void)buffer_append(text, bytes, shown);
+        buffer_append(text, bytes, shown);
     } else {
         put_escaped(text, bytes, shown);
     }
@@ -95,7 +94,7 @@ void audit_put_number(struct buffer *text, const char *name, uint64_t number)
         number /= 10;
     } while (number != 0);
     put_name(text, name);
-    (void)buffer_append(text, digits + sizeof digits - count, count);
+    buffer_append(text, digits + sizeof digits - count, count);
 }
 
 static void put_string(struct buffer *text, const char *name, const char *value)
@@ -124,17 +123,17 @@ const struct buffer *audit_path_of(struct replica *replica, const struct tree_ad
 
     buffer_clear(path);
     if (at->path_len != 0) {
-        (void)buffer_append(path, at->path, MIN(at->path_len, PATH_BYTES_MAX));
+        buffer_append(path, at->path, MIN(at->path_len, PATH_BYTES_MAX));
         return path;
     }
     if (tree_try(replica->tree, find_path, &(struct path_search){replica->tree, at->ino, path}) !=
         ERR_OK) {
         buffer_clear(path);
-        (void)buffer_printf(path, "#%" PRIu64, at->ino);
+        buffer_printf(path, "#%" PRIu64, at->ino);
     }
     if (at->name_len != 0) {
         put(path, at->ino != ROOT_INO ? "/" : "");
-        (void)buffer_append(path, at->name, MIN(at->name_len, PATH_BYTES_MAX));
+        buffer_append(path, at->name, MIN(at->name_len, PATH_BYTES_MAX));
     }
     return path;
 }
@@ -145,7 +144,7 @@ void audit_describe_client(struct client *client)
 {
     struct buffer *who = &client->audit.who;
 
-    if (who->len != 0 && who->err == ERR_OK) {
+    if (who->len != 0) {
         return;
     }
     buffer_clear(who);
@@ -191,7 +190,7 @@ static struct buffer *begin(struct replica *replica, const struct audit_line *li
         return text;
     }
     audit_describe_client(line->client);
-    (void)buffer_append(text, line->client->audit.who.data, line->client->audit.who.len);
+    buffer_append(text, line->client->audit.who.data, line->client->audit.who.len);
     if (line->uid == AUDIT_NO_USER) {
         put_string(text, "uid", "");
     } else {
@@ -253,7 +252,7 @@ void audit_refused_login(struct replica *replica, struct client *client, const c
     struct buffer *text = begin(replica, &line);
     if (text != NULL) {
         text_plain(plain, sizeof plain, reason, strlen(reason));
-        (void)buffer_printf(text, " reason=\"%s\"", plain);
+        buffer_printf(text, " reason=\"%s\"", plain);
         audit_line_end(replica, &line);
     }
 }

@@ -21,11 +21,9 @@
 
 struct clients *clients_new(void)
 {
-    struct clients *clients = calloc(1, sizeof *clients);
+    struct clients *clients = xcalloc(1, sizeof *clients);
 
-    if (clients != NULL) {
-        TAILQ_INIT(&clients->shares.holding);
-    }
+    TAILQ_INIT(&clients->shares.holding);
     return clients;
 }
 
@@ -76,11 +74,10 @@ bool client_secrets_of_key(struct replica *replica, const char *name, struct tre
 struct client *client_opened(struct replica *replica, struct client_conn *conn,
                              const struct client_origin *origin)
 {
-    bool has_room = replica->clients->count < CONNECTIONS_MAX;
-    struct client *client = has_room ? calloc(1, sizeof *client) : NULL;
-    if (client == NULL) {
+    if (replica->clients->count >= CONNECTIONS_MAX) {
         return NULL;
     }
+    struct client *client = xcalloc(1, sizeof *client);
     TAILQ_INIT(&client->blocked);
     STAILQ_INIT(&client->share.held);
     client->conn = conn;

@@ -112,7 +112,7 @@ struct clients {
     uint64_t sessions_full_due_ms; /* earliest time for the next warning about too many sessions */
 };
 
-struct clients *clients_new(void); /* Returns NULL if out of memory. */
+struct clients *clients_new(void);
 /* Also frees all remaining clients. */
 void clients_free(struct replica *replica);
 
@@ -128,7 +128,7 @@ bool client_keys_are_current(const struct replica *replica);
 /* Looks up the secrets with which clients authenticate as the key `name`. Returns false if there is no such key. */
 bool client_secrets_of_key(struct replica *replica, const char *name, struct tree_secrets *out);
 
-/* Returns NULL if out of memory or if CONNECTIONS_MAX is reached. */
+/* Returns NULL if CONNECTIONS_MAX is reached. */
 struct client *client_opened(struct replica *replica, struct client_conn *conn,
                              const struct client_origin *origin);
 /* The connection has closed, for any reason. Frees `client`. */

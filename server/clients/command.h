@@ -45,7 +45,7 @@ struct session_request {
 };
 
 /* Proposes to open a session or to attach to one. client_protocol.opened reports the outcome. Fails with ERR_LIMIT if
- * there are too many sessions, or with ERR_UNSUPPORTED or ERR_MEMORY. */
+ * there are too many sessions, or with ERR_UNSUPPORTED. */
 enum err session_begin(struct replica *replica, struct client *client,
                        const struct session_request *request);
 
@@ -74,7 +74,7 @@ uint64_t command_file_bytes_max(const struct replica *replica);
 enum err command_check_op(struct replica *replica, const Wire__Op *op);
 
 /* Proposes the change. client_protocol.applied reports the outcome. Fails with ERR_BAD_NAME, ERR_FILE_TOO_BIG,
- * ERR_LIMIT, ERR_DISK_LOW, ERR_UNSUPPORTED or ERR_MEMORY, and then proposes nothing. */
+ * ERR_LIMIT, ERR_DISK_LOW or ERR_UNSUPPORTED, and then proposes nothing. */
 enum err command_change(struct replica *replica, struct client *client,
                         const struct change *change);
 /* Closes the client's session. The connection is closed once that command is applied. */

@@ -7,7 +7,7 @@
 
 #include "server/base/state.h"
 
-/* Sets replica->drain, unless there are only a few clients, or memory is lacking. */
+/* Sets replica->drain, unless there are only a few clients. */
 void drain_begin(struct replica *replica);
 /* Sends more clients away. Calls drain_end when all have moved that can, or after 25 s. */
 void drain_iteration(struct replica *replica);

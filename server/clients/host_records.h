@@ -65,7 +65,7 @@ struct host_link {
     LIST_ENTRY(host_link) in_mounts;
 };
 
-struct host_records *host_records_new(void); /* Returns NULL if out of memory. */
+struct host_records *host_records_new(void);
 void host_records_free(struct host_records *records);
 
 /* Counts the client's connection in this role, in place of its earlier one. HOST_OTHER counts only with a key, so that
@@ -96,7 +96,7 @@ void host_records_peer_closed(struct replica *replica, uint64_t id);
 
 /* A number that grows with each change of a record. */
 uint64_t host_records_changes(const struct replica *replica);
-/* Appends all records as frames, for a file. Fails with ERR_MEMORY. */
+/* Appends all records as frames, for a file. Fails like wire_frame. */
 enum err host_records_pack(const struct replica *replica, struct buffer *out);
 /* Merges the result of host_records_pack. Fails with ERR_MALFORMED at damage, and keeps the records before it. */
 enum err host_records_unpack(struct replica *replica, const uint8_t *bytes, size_t len);

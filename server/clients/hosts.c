@@ -139,10 +139,7 @@ enum err hosts_page(struct replica *replica, const Wire__HostsRead *read, Wire__
     if (read->name.len > HOST_NAME_BYTES_MAX) {
         return ERR_INVALID;
     }
-    struct page *page = calloc(1, sizeof *page);
-    if (page == NULL) {
-        return ERR_MEMORY;
-    }
+    struct page *page = xcalloc(1, sizeof *page);
     page->out = *WIRE(Hosts, hosts, .hosts = page->pointers, .unheard = page->unheard,
                       .is_full = host_records_are_full(replica));
     page->replica = replica;

@@ -7,5 +7,5 @@
 #include "server/base/state.h"
 
 /* Makes one page of the list (wire.proto, Hosts). Checks no permission. The caller frees *out with free(), before the
- * replica's next iteration. Fails with ERR_INVALID if the name in `read` is too long, or with ERR_MEMORY. */
+ * replica's next iteration. Fails with ERR_INVALID if the name in `read` is too long. */
 enum err hosts_page(struct replica *replica, const Wire__HostsRead *read, Wire__Hosts **out);

@@ -44,7 +44,7 @@ static void log_request(struct replica *replica, struct member_request *request,
     struct buffer *text = err != ERR_MEMBERS_BUSY ? audit_line_begin(replica, &line) : NULL;
 
     if (text != NULL) {
-        (void)buffer_append(text, request->fields.data, request->fields.len);
+        buffer_append(text, request->fields.data, request->fields.len);
         audit_line_end(replica, &line);
     }
     buffer_done(&request->fields);

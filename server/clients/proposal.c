@@ -48,10 +48,8 @@ struct proposals {
 
 struct proposals *proposals_new(uint64_t seed)
 {
-    struct proposals *proposals = calloc(1, sizeof *proposals);
-    if (proposals != NULL) {
-        proposals->round = seed | 1;
-    }
+    struct proposals *proposals = xcalloc(1, sizeof *proposals);
+    proposals->round = seed | 1;
     return proposals;
 }
 
@@ -88,26 +86,19 @@ void proposals_free(struct proposals *proposals)
     free(proposals);
 }
 
-/* Adds an empty row at the end of the table. Returns NULL if out of memory. */
+/* Adds an empty row at the end of the table. */
 static struct proposal *row_new(struct proposals *proposals, const struct proposal_key *key)
 {
-    struct proposal *row = calloc(1, sizeof *row);
-    if (row == NULL) {
-        return NULL;
-    }
+    struct proposal *row = xcalloc(1, sizeof *row);
     row->key = *key;
     HASH_ADD(hh, proposals->all, key, sizeof row->key, row);
-    if (row->hh.tbl == NULL) {
-        free(row);
-        return NULL;
-    }
     if (proposals->unsent_from == NULL) {
         proposals->unsent_from = row;
     }
     return row;
 }
 
-enum err proposals_add(struct proposals *proposals, const struct proposal *proposal)
+void proposals_add(struct proposals *proposals, const struct proposal *proposal)
 {
     struct proposal *row = proposals_find(proposals, &proposal->key);
 
@@ -116,8 +107,8 @@ enum err proposals_add(struct proposals *proposals, const struct proposal *propo
         /* The new proposal has not been offered yet. It reuses an existing row, which can be anywhere in the table. So
          * the next iteration must scan the table from the start. */
         proposals->unsent_from = proposals->all;
-    } else if ((row = row_new(proposals, &proposal->key)) == NULL) {
-        return ERR_MEMORY;
+    } else {
+        row = row_new(proposals, &proposal->key);
     }
     UT_hash_handle hh = row->hh;
     *row = *proposal;
@@ -127,7 +118,6 @@ enum err proposals_add(struct proposals *proposals, const struct proposal *propo
     LIST_INSERT_HEAD(&proposal->client->proposals, row, in_client);
     proposals->bytes += proposal->entry->len;
     proposals->any_new = true;
-    return ERR_OK;
 }
 
 void proposals_drop_client(struct proposals *proposals, struct client *client)

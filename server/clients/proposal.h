@@ -54,15 +54,14 @@ struct proposal {
     UT_hash_handle hh;
 };
 
-/* `seed` must differ after each restart. Returns NULL if out of memory. */
+/* `seed` must differ after each restart. */
 struct proposals *proposals_new(uint64_t seed);
 /* Call after all clients are dropped. */
 void proposals_free(struct proposals *proposals);
 
 /* Copies `proposal` into the table and takes a reference to its log entry. If the client has resent a command, the
- * table already has a proposal with the same key. The copy then replaces that proposal at the same position. Fails with
- * ERR_MEMORY, and then changes nothing. */
-enum err proposals_add(struct proposals *proposals, const struct proposal *proposal);
+ * table already has a proposal with the same key. The copy then replaces that proposal at the same position. */
+void proposals_add(struct proposals *proposals, const struct proposal *proposal);
 /* Returns NULL if no proposal has this key. */
 struct proposal *proposals_find(struct proposals *proposals, const struct proposal_key *key);
 

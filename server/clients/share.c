@@ -76,7 +76,7 @@ static bool may_go(const struct replica *replica, const struct proposal *proposa
     return share->work_in_flight == 0 || share->work_in_flight + work <= WINDOW_MIN + share->grown;
 }
 
-static enum err propose(struct replica *replica, const struct proposal *from)
+static void propose(struct replica *replica, const struct proposal *from)
 {
     struct share *share = &from->client->share;
     struct proposal proposal = *from;
@@ -90,24 +90,18 @@ static enum err propose(struct replica *replica, const struct proposal *from)
     }
     proposal.weight.work = MAX(proposal.weight.work, share->last_work);
     proposal.proposed_us = replica_clock_us(replica);
-    enum err err = proposals_add(replica->proposals, &proposal); /* a replacement cannot fail */
-    if (err == ERR_OK) {
-        share->work_in_flight += proposal.weight.work;
-        if (!is_alone(share, proposal.weight.work)) {
-            share->crowded_us = proposal.proposed_us;
-        }
+    proposals_add(replica->proposals, &proposal);
+    share->work_in_flight += proposal.weight.work;
+    if (!is_alone(share, proposal.weight.work)) {
+        share->crowded_us = proposal.proposed_us;
     }
-    return err;
 }
 
-static enum err hold(struct shares *shares, const struct proposal *proposal)
+static void hold(struct shares *shares, const struct proposal *proposal)
 {
     struct client *client = proposal->client;
-    struct held *held = malloc(sizeof *held);
+    struct held *held = xmalloc(sizeof *held);
 
-    if (held == NULL) {
-        return ERR_MEMORY;
-    }
     held->proposal = *proposal;
     (void)raft_entry_ref(proposal->entry);
     if (STAILQ_EMPTY(&client->share.held)) {
@@ -116,7 +110,6 @@ static enum err hold(struct shares *shares, const struct proposal *proposal)
     STAILQ_INSERT_TAIL(&client->share.held, held, link);
     shares->held_count++;
     shares->held_bytes += proposal->entry->len;
-    return ERR_OK;
 }
 
 static void drop_first(struct shares *shares, struct client *client)
@@ -133,20 +126,21 @@ static void drop_first(struct shares *shares, struct client *client)
     free(held);
 }
 
-enum err share_submit(struct replica *replica, const struct proposal *proposal)
+void share_submit(struct replica *replica, const struct proposal *proposal)
 {
     struct shares *shares = &replica->clients->shares;
     bool is_in_order =
         proposal->key.kind == PROPOSAL_COMMAND || proposal->key.kind == PROPOSAL_CLOSE;
     bool waits =
         is_in_order && (!STAILQ_EMPTY(&proposal->client->share.held) || !may_go(replica, proposal));
-    enum err err = waits ? hold(shares, proposal) : propose(replica, proposal);
 
-    if (err == ERR_OK) {
-        client_add_pending(proposal->client, proposal->entry->len);
-        shares->growth_bytes += proposal->weight.growth_bytes;
+    if (waits) {
+        hold(shares, proposal);
+    } else {
+        propose(replica, proposal);
     }
-    return err;
+    client_add_pending(proposal->client, proposal->entry->len);
+    shares->growth_bytes += proposal->weight.growth_bytes;
 }
 
 static void let_go(struct replica *replica, struct client *client)
@@ -154,10 +148,7 @@ static void let_go(struct replica *replica, struct client *client)
     const struct held *held = NULL;
 
     while ((held = STAILQ_FIRST(&client->share.held)) != NULL && may_go(replica, &held->proposal)) {
-        if (propose(replica, &held->proposal) != ERR_OK) {
-            client_end(replica, client, "out of memory");
-            return;
-        }
+        propose(replica, &held->proposal);
         drop_first(&replica->clients->shares, client);
     }
 }

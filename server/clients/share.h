@@ -36,9 +36,8 @@ struct shares {
     uint64_t growth_bytes; /* of all held commands and proposals */
 };
 
-/* Makes the command a proposal, now or when it is its turn. Copies `proposal`, and counts it against its client. Fails
- * with ERR_MEMORY, and then changes nothing. */
-enum err share_submit(struct replica *replica, const struct proposal *proposal);
+/* Makes the command a proposal, now or when it is its turn. Copies `proposal`, and counts it against its client. */
+void share_submit(struct replica *replica, const struct proposal *proposal);
 
 /* Call one of these before a proposal is removed from the table: share_applied if it has a result. */
 void share_release(struct replica *replica, const struct proposal *proposal);

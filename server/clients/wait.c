@@ -48,15 +48,13 @@ RB_GENERATE_INTERNAL(wait_tree, wait, by_zxid, compare, __attribute__((unused)) 
 
 struct waits *waits_new(void)
 {
-    struct waits *waits = calloc(1, sizeof *waits);
-    if (waits != NULL) {
-        TAILQ_INIT(&waits->asking);
-        RB_INIT(&waits->applying);
-        TAILQ_INIT(&waits->cold);
-        TAILQ_INIT(&waits->proposed);
-        TAILQ_INIT(&waits->large);
-        TAILQ_INIT(&waits->blocked);
-    }
+    struct waits *waits = xcalloc(1, sizeof *waits);
+    TAILQ_INIT(&waits->asking);
+    RB_INIT(&waits->applying);
+    TAILQ_INIT(&waits->cold);
+    TAILQ_INIT(&waits->proposed);
+    TAILQ_INIT(&waits->large);
+    TAILQ_INIT(&waits->blocked);
     return waits;
 }
 

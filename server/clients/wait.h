@@ -56,7 +56,7 @@ TAILQ_HEAD(wait_list, wait);
 
 struct waits;
 
-struct waits *waits_new(void);        /* Returns NULL if out of memory. */
+struct waits *waits_new(void);
 void waits_free(struct waits *waits); /* accepts NULL; all clients must be closed */
 
 /* Calls over() once the log entry `zxid` has been applied. over() is never called before wait_for_zxid returns. While

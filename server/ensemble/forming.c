@@ -67,20 +67,16 @@ enum err forming_join(struct replica *replica, const Wire__Form *form)
 
 static void send_form(const struct replica *replica, uint64_t to)
 {
-    struct buffer members = {0};
-    struct buffer now = {0};
-    if (raft_members_encode(&replica->identity.founders, &members) != ERR_OK ||
-        raft_members_encode(members_now(replica), &now) != ERR_OK) {
-        replica->env.fail(replica->env.context, ERR_MEMORY, "encoding the members");
-        return;
-    }
+    AUTO(buffer_done) struct buffer members = {0};
+    AUTO(buffer_done) struct buffer now = {0};
+
+    raft_members_encode(&replica->identity.founders, &members);
+    raft_members_encode(members_now(replica), &now);
     Wire__Form *form =
         WIRE(Form, form, .ensemble = wire_bytes(replica->identity.ensemble, ENSEMBLE_ID_BYTES),
              .members = wire_bytes(members.data, members.len),
              .members_now = wire_bytes(now.data, now.len), .time_ns = replica->identity.founded_ns);
     replica->env.peer_send(replica->env.context, to, WIRE_TO_PEER(FORM, .form = form));
-    buffer_done(&now);
-    buffer_done(&members);
 }
 
 void forming_iteration(struct replica *replica)

@@ -26,20 +26,19 @@ const struct quorum_server *quorum_servers_find(const struct quorum_servers *ser
     return NULL;
 }
 
-enum err quorum_text_put(struct buffer *out, const struct quorum_server *server)
+void quorum_text_put(struct buffer *out, const struct quorum_server *server)
 {
-    return buffer_printf(out, SERVER_KEY "%" PRIu64 "=%s:0:%s%s%s\n", server->id, server->address,
-                         server->voter ? "participant" : "observer",
-                         server->clients[0] != '\0' ? ";" : "", server->clients);
+    buffer_printf(out, SERVER_KEY "%" PRIu64 "=%s:0:%s%s%s\n", server->id, server->address,
+                  server->voter ? "participant" : "observer", server->clients[0] != '\0' ? ";" : "",
+                  server->clients);
 }
 
 /* ---- reading ---- */
 
 static enum err bad(struct buffer *error, const char *what, const char *why)
 {
-    enum err err = buffer_printf(error, "'%s': %s", what, why);
-
-    return err == ERR_MEMORY ? err : ERR_INVALID;
+    buffer_printf(error, "'%s': %s", what, why);
+    return ERR_INVALID;
 }
 
 /* A text being split into pieces. */

@@ -35,12 +35,12 @@ struct quorum_servers {
 
 const struct quorum_server *quorum_servers_find(const struct quorum_servers *servers, uint64_t id);
 
-/* Appends the line for one server. Fails with ERR_MEMORY or ERR_TOO_BIG. */
-enum err quorum_text_put(struct buffer *out, const struct quorum_server *server);
+/* Appends the line for one server. */
+void quorum_text_put(struct buffer *out, const struct quorum_server *server);
 
 /* Parses a list of servers. Each line ends with a newline or a comma. A line `version=...` is skipped. Fails with
  * ERR_INVALID for a malformed line, an invalid id, address or port, a duplicate id or address, or more than MEMBERS_MAX
- * servers. `error` then gets one sentence. Can also fail with ERR_MEMORY. */
+ * servers. `error` then gets one sentence. */
 enum err quorum_text_read(const uint8_t *text, size_t len, struct quorum_servers *out,
                           struct buffer *error);
 

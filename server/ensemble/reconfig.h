@@ -19,9 +19,9 @@
 #include "server/base/state.h"
 #include "server/ensemble/quorum_text.h"
 
-/* Lists the members in order, each with its address for clients. Fails with ERR_MEMORY. */
-enum err reconfig_servers(const struct replica *replica, const struct raft_members *members,
-                          struct quorum_servers *out);
+/* Lists the members in order, each with its address for clients. */
+void reconfig_servers(const struct replica *replica, const struct raft_members *members,
+                      struct quorum_servers *out);
 
 /* Returns what this replica's settings say about the addresses in the text; never ZK_PUBLISH_UNKNOWN. */
 enum zk_publish reconfig_own_wish(const struct replica *replica);

@@ -72,9 +72,9 @@ static void env_client_resume(void *context, struct client_conn *conn)
     client_conn_resume(conn);
 }
 
-static enum err env_log_submit(void *context, const struct log_save *save)
+static void env_log_submit(void *context, const struct log_save *save)
 {
-    return log_thread_submit(((struct daemon *)context)->log_thread, save);
+    log_thread_submit(((struct daemon *)context)->log_thread, save);
 }
 
 static enum err env_log_read(void *context, uint64_t index, size_t bytes_max, size_t count_max,
@@ -185,7 +185,7 @@ static void env_diverged(void *context, uint64_t index)
         log_error(
             "daemon", "diverged_not_noted",
             "reason=\"%s\" action=\"empty the data directory before you start this replica again\"",
-            explanation(&error, ERR_MEMORY));
+            explanation(&error, ERR_IO));
     }
     buffer_done(&error);
 }

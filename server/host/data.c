@@ -58,7 +58,7 @@ enum err data_check_vote(const struct data *data, struct buffer *error)
     struct newest_members newest;
     const struct kv rows = store_kv(data->store);
     struct tree *tree = tree_new(&rows);
-    enum err err = tree != NULL ? data_find_members(data, tree, &newest) : ERR_MEMORY;
+    enum err err = tree != NULL ? data_find_members(data, tree, &newest) : ERR_CORRUPT;
 
     tree_free(tree);
     if (data->lacks_store ||
@@ -82,9 +82,6 @@ enum err data_explain_mismatch(const struct data *data, uint64_t applied, struct
 
 enum err data_explain_no_tree(const struct data *data, struct buffer *error)
 {
-    if (!store_is_damaged(data->store)) {
-        return ERR_MEMORY;
-    }
     return EXPLAIN(
         error, ERR_CORRUPT,
         "%s/store is damaged; if no other replica has the data, restore a backup with --restore",
@@ -172,9 +169,9 @@ enum err data_open_log(const struct config *config, unsigned flags, struct log *
     }
     /* The message about a damaged log has its own advice, and a full disk needs only space. */
     if (err != ERR_OK && err != ERR_CORRUPT && err != ERR_NO_SPACE && err != ERR_MEMORY) {
-        (void)buffer_printf(
-            error, "; if you cannot repair that and a majority of the replicas works, move the "
-                   "data directory away and start again, and the others rebuild this one");
+        buffer_printf(error,
+                      "; if you cannot repair that and a majority of the replicas works, move the "
+                      "data directory away and start again, and the others rebuild this one");
     }
     return err;
 }
@@ -458,19 +455,14 @@ void data_drop_store(const struct data *data)
 enum err data_append_members(struct log *log, const struct raft_members *members, uint64_t index,
                              uint64_t term, int64_t time_ns)
 {
-    struct buffer bytes = {0};
-    enum err err = raft_members_encode(members, &bytes);
-    struct raft_entry *entry =
-        err == ERR_OK ? raft_entry_new(RAFT_ENTRY_MEMBERS, bytes.data, bytes.len) : NULL;
+    AUTO(buffer_done) struct buffer bytes = {0};
 
-    buffer_done(&bytes);
-    if (entry == NULL) {
-        return err != ERR_OK ? err : ERR_MEMORY;
-    }
+    raft_members_encode(members, &bytes);
+    struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_MEMBERS, bytes.data, bytes.len);
     entry->index = index;
     entry->term = term;
     entry->time_ns = time_ns;
-    err = log_append(log, &entry, 1);
+    enum err err = log_append(log, &entry, 1);
     raft_entry_unref(entry);
     return err;
 }

@@ -8,7 +8,7 @@
 #include "common/base/buffer.h"
 
 /* Appends a formatted sentence to `error`. The value of the expression is `result`. */
-#define EXPLAIN(error, result, ...) ((void)buffer_printf(error, __VA_ARGS__), (enum err)(result))
+#define EXPLAIN(error, result, ...) (buffer_printf(error, __VA_ARGS__), (enum err)(result))
 
 /* The sentence in `error`, or the text of `err` if there is none. */
 static inline const char *explanation(const struct buffer *error, enum err err)

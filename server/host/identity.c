@@ -53,7 +53,7 @@ bool data_has(const char *data, const char *name)
 
 static enum err failed(struct buffer *error, const char *what, const char *path, int errno_value)
 {
-    (void)buffer_printf(error, "cannot %s %s: %s", what, path, strerror(errno_value));
+    buffer_printf(error, "cannot %s %s: %s", what, path, strerror(errno_value));
     return errno_value == EWOULDBLOCK ? ERR_BUSY : err_from_errno(errno_value);
 }
 
@@ -165,38 +165,28 @@ void identity_note_ports(int lock_fd, const uint16_t *ports, size_t count)
 
 static void print_hex(struct buffer *out, const char *key, const uint8_t *bytes, size_t len)
 {
-    (void)buffer_printf(out, "%s ", key);
+    buffer_printf(out, "%s ", key);
     for (size_t i = 0; i < len; i++) {
-        (void)buffer_printf(out, "%02x", bytes[i]);
+        buffer_printf(out, "%02x", bytes[i]);
     }
-    (void)buffer_printf(out, "\n");
+    buffer_printf(out, "\n");
 }
 
-static enum err print_identity(const struct replica_identity *identity, struct buffer *out)
+static void print_identity(const struct replica_identity *identity, struct buffer *out)
 {
-    struct buffer founders = {0};
-    enum err err = ERR_OK;
+    AUTO(buffer_done) struct buffer founders = {0};
 
-    /* Reserve all memory first, so that no append can fail. Otherwise an incomplete text could get a valid checksum. */
-    if (buffer_reserve(out, FILE_BYTES) == NULL) {
-        return ERR_MEMORY;
-    }
-    (void)buffer_printf(out, "quorumfs-identity 1\nid %" PRIu64 "\nincarnation %016" PRIx64 "\n",
-                        identity->id, identity->incarnation);
-    (void)buffer_printf(out, "formed %d\n", identity->formed ? 1 : 0);
+    buffer_printf(out, "quorumfs-identity 1\nid %" PRIu64 "\nincarnation %016" PRIx64 "\n",
+                  identity->id, identity->incarnation);
+    buffer_printf(out, "formed %d\n", identity->formed ? 1 : 0);
     if (identity->formed) {
-        err = raft_members_encode(&identity->founders, &founders);
+        raft_members_encode(&identity->founders, &founders);
         print_hex(out, "ensemble", identity->ensemble, ENSEMBLE_ID_BYTES);
-        (void)buffer_printf(out, "founded %" PRId64 "\n", identity->founded_ns);
+        buffer_printf(out, "founded %" PRId64 "\n", identity->founded_ns);
         print_hex(out, "founders", founders.data, founders.len);
     }
-    buffer_done(&founders);
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = buffer_printf(out, "checksum %016" PRIx64 "\n", XXH3_64bits(out->data, out->len));
+    buffer_printf(out, "checksum %016" PRIx64 "\n", XXH3_64bits(out->data, out->len));
     CHECK_OP(out->len, <, FILE_BYTES);
-    return err;
 }
 
 static enum err write_file(const char *path, const struct buffer *text, struct buffer *error)
@@ -214,18 +204,16 @@ enum err identity_save(const char *data, const struct replica_identity *identity
 {
     const struct data_path path = data_path(data, "identity");
     const struct data_path next = data_path(data, "identity.new");
-    struct buffer text = {0};
-    enum err err = print_identity(identity, &text);
+    AUTO(buffer_done) struct buffer text = {0};
 
-    if (err != ERR_OK) {
-        (void)buffer_printf(error, "cannot write %s: %s", path.text, err_text(err));
-    } else if (disk_prepare(AT_FDCWD, next.text, text.data, text.len) != 0) {
-        err = failed(error, "write", next.text, errno);
-    } else if (disk_switch(AT_FDCWD, next.text, path.text) != 0) {
-        err = failed(error, "replace", path.text, errno);
+    print_identity(identity, &text);
+    if (disk_prepare(AT_FDCWD, next.text, text.data, text.len) != 0) {
+        return failed(error, "write", next.text, errno);
     }
-    buffer_done(&text);
-    return err;
+    if (disk_switch(AT_FDCWD, next.text, path.text) != 0) {
+        return failed(error, "replace", path.text, errno);
+    }
+    return ERR_OK;
 }
 
 /* ---- divergence ---- */
@@ -234,9 +222,9 @@ enum err identity_note_diverged(const char *data, uint64_t index, struct buffer 
 {
     struct buffer text = {0};
 
-    (void)buffer_printf(
-        &text, "The tree differs from that of the majority since entry %" PRIu64 " or before.\n",
-        index);
+    buffer_printf(&text,
+                  "The tree differs from that of the majority since entry %" PRIu64 " or before.\n",
+                  index);
     enum err written = write_file(data_path(data, "diverged").text, &text, error);
     buffer_done(&text);
     /* On a full disk the file may stay empty. That is harmless, because only its existence matters. */
@@ -391,10 +379,10 @@ static enum err refuse_files(const char *data, const char *name, struct buffer *
     }
     (void)closedir(dir);
     if (any) {
-        (void)buffer_printf(error,
-                            "%s holds files, but %s has no identity file: this replica may have "
-                            "forgotten a vote, so it must not start",
-                            path.text, data);
+        buffer_printf(error,
+                      "%s holds files, but %s has no identity file: this replica may have "
+                      "forgotten a vote, so it must not start",
+                      path.text, data);
     }
     return any ? ERR_CORRUPT : ERR_OK;
 }

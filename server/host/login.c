@@ -56,13 +56,6 @@ static const struct user *find_user(const char *name, size_t len)
 
 static enum err add_user(const struct ini_line *line, struct buffer *error)
 {
-    struct user *users =
-        reallocarray(service.users, service.user_count + 1, sizeof(service.users[0]));
-
-    if (users == NULL) {
-        return ERR_MEMORY;
-    }
-    service.users = users;
     if (line->section != NULL) {
         return EXPLAIN(error, ERR_CONFIG, "this file cannot have sections");
     }
@@ -72,13 +65,9 @@ static enum err add_user(const struct ini_line *line, struct buffer *error)
     if (find_user(line->key, strlen(line->key)) != NULL) {
         return EXPLAIN(error, ERR_CONFIG, "this user is given twice");
     }
-    struct user user = {.name = strdup(line->key), .password = strdup(line->value)};
-    if (user.name == NULL || user.password == NULL) {
-        free(user.name);
-        free(user.password);
-        return ERR_MEMORY;
-    }
-    service.users[service.user_count++] = user;
+    service.users = xreallocarray(service.users, service.user_count + 1, sizeof(service.users[0]));
+    service.users[service.user_count++] =
+        (struct user){.name = xstrdup(line->key), .password = xstrdup(line->value)};
     return ERR_OK;
 }
 
@@ -118,8 +107,8 @@ static enum err read_users(const char *path, struct buffer *error)
         err = ERR_CONFIG; /* a syntax error */
     }
     if (err != ERR_OK) {
-        (void)buffer_printf(error, "%s:%d: %.*s", path, text.line, (int)why.len,
-                            why.len != 0 ? (const char *)why.data : "");
+        buffer_printf(error, "%s:%d: %.*s", path, text.line, (int)why.len,
+                      why.len != 0 ? (const char *)why.data : "");
     }
     ini_done(&text);
     buffer_done(&why);
@@ -254,16 +243,13 @@ static bool name_of(const struct login *login, char *to, size_t to_bytes)
     return len > 0 && (size_t)len < to_bytes;
 }
 
-/* Returns NULL if out of memory. */
+/* Returns NULL if libsasl2 fails. */
 static struct login *login_new(bool is_kerberos)
 {
     const sasl_security_properties_t no_layer = {.maxbufsize = 0,
                                                  .security_flags = SASL_SEC_NOANONYMOUS};
-    struct login *login = calloc(1, sizeof(*login));
+    struct login *login = xcalloc(1, sizeof(*login));
 
-    if (login == NULL) {
-        return NULL;
-    }
     login->is_kerberos = is_kerberos;
     if (sasl_server_new(SERVICE, is_kerberos ? service.host : DIGEST_HOST,
                         is_kerberos ? NULL : DIGEST_HOST, NULL, NULL, NULL, SASL_SUCCESS_DATA,
@@ -294,7 +280,8 @@ enum err login_step(void *context, struct login **login, const void *token, size
     if (is_first) {
         *login = login_new(is_kerberos);
         if (*login == NULL) {
-            return ERR_MEMORY;
+            (void)snprintf(out->reason, sizeof(out->reason), "libsasl2 cannot begin a login");
+            return ERR_ACCESS;
         }
         status =
             sasl_server_start((*login)->sasl, is_kerberos ? "GSSAPI" : "DIGEST-MD5",
@@ -436,7 +423,7 @@ void login_reload(void)
         free_users(old, old_count);
     } else {
         log_error("config", "users_refused", "reason=\"%s\" action=\"the old users stay in use\"",
-                  explanation(&error, ERR_MEMORY));
+                  explanation(&error, ERR_CONFIG));
         free_users(service.users, service.user_count);
         service.users = old;
         service.user_count = old_count;

@@ -18,7 +18,7 @@ static inline bool login_is_wanted(const struct config *config)
 }
 
 /* Reads the SASL files. Call once per process, because libsasl2 has global state. `config` must stay valid until exit.
- * Fails with ERR_MEMORY, or with ERR_CONFIG and a sentence in `error`. */
+ * Fails with ERR_CONFIG and a sentence in `error`. */
 enum err login_begin(const struct config *config, struct buffer *error);
 
 /* Reads the file of names and passwords again, if there is one. After an error it logs the reason, and keeps the old

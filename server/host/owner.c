@@ -47,8 +47,8 @@ static bool chown_one(const char *path, const char *name, const struct stat *fou
         lchown(name, walk.user->pw_uid, walk.user->pw_gid) == 0 || errno == ENOENT) {
         return true;
     }
-    (void)buffer_printf(walk.error, "cannot change the owner of %s to the user %s: %s", path,
-                        walk.user->pw_name, strerror(errno));
+    buffer_printf(walk.error, "cannot change the owner of %s to the user %s: %s", path,
+                  walk.user->pw_name, strerror(errno));
     return false;
 }
 
@@ -102,7 +102,13 @@ static bool real_dir_of(const char *path, char out[PATH_MAX])
     char copy[PATH_MAX];
 
     (void)snprintf(copy, sizeof(copy), "%s", path);
-    return realpath(dirname(copy), out) != NULL;
+    if (realpath(dirname(copy), out) != NULL) {
+        return true;
+    }
+    if (errno == ENOMEM) {
+        memory_exhausted(); /* The caller would take the directory for missing. */
+    }
+    return false;
 }
 
 static enum err chown_tree(const char *path)
@@ -112,7 +118,7 @@ static enum err chown_tree(const char *path)
         return ERR_OK;
     }
     if (walk.error->len == 0) {
-        (void)buffer_printf(walk.error, "cannot read %s: %s", path, strerror(errno));
+        buffer_printf(walk.error, "cannot read %s: %s", path, strerror(errno));
     }
     return ERR_IO;
 }

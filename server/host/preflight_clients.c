@@ -96,11 +96,7 @@ static enum err receive(struct survey *survey, ProtobufCMessage **out)
 
     while (input->len == 0 ||
            (state = frame_parse(input->data, input->len, &frame)) == FRAME_PARTIAL) {
-        uint8_t *room = buffer_reserve(input, READ_BYTES);
-        if (room == NULL) {
-            return ERR_MEMORY;
-        }
-        ssize_t len = recv(survey->fd, room, READ_BYTES, 0);
+        ssize_t len = recv(survey->fd, buffer_reserve(input, READ_BYTES), READ_BYTES, 0);
         if (len <= 0) {
             return ERR_CLOSED;
         }

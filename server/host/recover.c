@@ -182,8 +182,8 @@ static enum err find_members(struct survivor *survivor, struct buffer *error)
     enum err err = data_find_members(&survivor->data, survivor->tree, &survivor->newest);
 
     if (err != ERR_OK) {
-        (void)buffer_printf(error, "cannot read the members in %s: %s", survivor->data.dir,
-                            err_text(err));
+        buffer_printf(error, "cannot read the members in %s: %s", survivor->data.dir,
+                      err_text(err));
     }
     return err;
 }
@@ -346,11 +346,11 @@ static uint64_t last_kept_index(const struct survivor *survivor)
 
 static void print_ensemble(struct buffer *text, const char *before, const struct survivor *survivor)
 {
-    (void)buffer_printf(text, "%s", before);
+    buffer_printf(text, "%s", before);
     for (size_t i = 0; i < ENSEMBLE_ID_BYTES; i++) {
-        (void)buffer_printf(text, "%02x", survivor->data.identity.ensemble[i]);
+        buffer_printf(text, "%02x", survivor->data.identity.ensemble[i]);
     }
-    (void)buffer_printf(text, "\n");
+    buffer_printf(text, "\n");
 }
 
 static void print_members(struct buffer *text, const struct survivor *survivor)
@@ -358,27 +358,27 @@ static void print_members(struct buffer *text, const struct survivor *survivor)
     for (size_t i = 0; i < survivor->newest.members.count; i++) {
         const struct raft_member *member = &survivor->newest.members.member[i];
         bool stays = member == find_self(survivor);
-        (void)buffer_printf(text, "  member %-5" PRIu64 " %-8s %-7s %s\n", member->id,
-                            member->voter ? "voter" : "learner", stays ? "stays" : "dropped",
-                            member->address);
+        buffer_printf(text, "  member %-5" PRIu64 " %-8s %-7s %s\n", member->id,
+                      member->voter ? "voter" : "learner", stays ? "stays" : "dropped",
+                      member->address);
     }
 }
 
 static void describe_survivor(struct buffer *text, const struct survivor *survivor)
 {
-    (void)buffer_printf(text, "replica        %" PRIu64 ", data in %s\n",
-                        survivor->data.identity.id, survivor->data.dir);
+    buffer_printf(text, "replica        %" PRIu64 ", data in %s\n", survivor->data.identity.id,
+                  survivor->data.dir);
     print_ensemble(text, "ensemble       ", survivor);
-    (void)buffer_printf(text,
-                        "applied index  %" PRIu64 "\n"
-                        "last in log    %" PRIu64 ", term %" PRIu64 "\n"
-                        "members        as of entry %" PRIu64 "\n",
-                        tree_applied_index(survivor->tree), survivor->data.log_state.last_index,
-                        survivor->data.log_state.last_term, survivor->newest.index);
+    buffer_printf(text,
+                  "applied index  %" PRIu64 "\n"
+                  "last in log    %" PRIu64 ", term %" PRIu64 "\n"
+                  "members        as of entry %" PRIu64 "\n",
+                  tree_applied_index(survivor->tree), survivor->data.log_state.last_index,
+                  survivor->data.log_state.last_term, survivor->newest.index);
     if (survivor->data.log_state.lost_index != 0) {
-        (void)buffer_printf(
-            text, "lost from log  all later entries, up to %" PRIu64 ", term %" PRIu64 "\n",
-            survivor->data.log_state.lost_index, survivor->data.log_state.lost_term);
+        buffer_printf(text,
+                      "lost from log  all later entries, up to %" PRIu64 ", term %" PRIu64 "\n",
+                      survivor->data.log_state.lost_index, survivor->data.log_state.lost_term);
     }
     print_members(text, survivor);
 }
@@ -388,28 +388,26 @@ static void describe_consequences(struct buffer *text, const struct survivor *su
     const struct raft_member *self = find_self(survivor);
 
     if (self == NULL) {
-        (void)buffer_printf(
+        buffer_printf(
             text, "This replica was removed from the ensemble: its log lacks all later changes.\n");
     } else if (!self->voter) {
-        (void)buffer_printf(text,
-                            "This replica was a learner: its log may lack committed entries.\n");
+        buffer_printf(text, "This replica was a learner: its log may lack committed entries.\n");
     }
     if (data_has(survivor->data.dir, "diverged")) {
-        (void)buffer_printf(text,
-                            "The tree of this replica differed from that of the majority: choose "
+        buffer_printf(text, "The tree of this replica differed from that of the majority: choose "
                             "another one if you can.\n");
     }
-    (void)buffer_printf(text,
-                        "All entries up to %" PRIu64
-                        " will count as committed; later entries of other members are lost.\n"
-                        "The other members will be refused: never start them again with their old "
-                        "data directories.\n",
-                        MAX(last_kept_index(survivor), tree_applied_index(survivor->tree)));
+    buffer_printf(text,
+                  "All entries up to %" PRIu64
+                  " will count as committed; later entries of other members are lost.\n"
+                  "The other members will be refused: never start them again with their old "
+                  "data directories.\n",
+                  MAX(last_kept_index(survivor), tree_applied_index(survivor->tree)));
     if (survivor->take_over.is_wanted) {
         recover_describe_take_over(&survivor->take_over.lineage, text);
     } else {
-        (void)buffer_printf(text, "Running mounts and agents will refuse the new ensemble, because "
-                                  "--take-over is not given.\n");
+        buffer_printf(text, "Running mounts and agents will refuse the new ensemble, because "
+                            "--take-over is not given.\n");
     }
 }
 
@@ -541,11 +539,11 @@ static enum err decide(struct survivor *survivor, bool yes, enum recover_result 
 
     describe_survivor(text, survivor);
     if (data->log_state.gave_up) {
-        (void)buffer_printf(
-            text, "The log was damaged: everything after its last intact entry is lost.\n");
+        buffer_printf(text,
+                      "The log was damaged: everything after its last intact entry is lost.\n");
     }
     if (survivor->blocked_index != 0) {
-        (void)buffer_printf(
+        buffer_printf(
             text,
             "Entry %" PRIu64 " needs a damaged row. Recovery discards the entries %" PRIu64
             " to %" PRIu64 ", which may include acknowledged changes.\n"
@@ -554,10 +552,10 @@ static enum err decide(struct survivor *survivor, bool yes, enum recover_result 
     }
     if (is_alone) {
         *out = RECOVER_NOT_NEEDED;
-        (void)buffer_printf(
+        buffer_printf(
             text, "This replica is the only voter: it needs no recovery. Nothing was changed.\n");
         if (survivor->take_over.is_wanted) {
-            (void)buffer_printf(text, "If running hosts refuse it, use --take-over=ID,\n" ID_HINT);
+            buffer_printf(text, "If running hosts refuse it, use --take-over=ID,\n" ID_HINT);
         }
     } else {
         *out = yes ? RECOVER_DONE : RECOVER_NEEDED;
@@ -591,7 +589,7 @@ static enum err recover(struct survivor survivor, bool yes, enum recover_result 
         (void)close(survivor.lock_fd);
     }
     if (err != ERR_OK && error->len == 0) {
-        (void)buffer_printf(error, "cannot inspect %s: %s", config->data, err_text(err));
+        buffer_printf(error, "cannot inspect %s: %s", config->data, err_text(err));
     }
     return err;
 }
@@ -618,15 +616,14 @@ enum err recover_restored(const struct config *config, const struct lineage *lin
 
 void recover_describe_take_over(const struct lineage *lineage, struct buffer *text)
 {
-    (void)buffer_printf(
-        text,
-        "Warning: running mounts and agents of the lineage %016" PRIx64 "%016" PRIx64 "\n"
-        "will follow this ensemble as soon as it starts, and\n"
-        "agents will install its older state on their hosts. Newer locks are lost, and\n"
-        "those of dead hosts stay until their session timeout.\n"
-        "Permanently stop the replicas of the previous ensemble.\n"
-        "If an earlier restore or recovery lacked --take-over, hosts started since then\n"
-        "have another lineage, and will refuse this ensemble. To let them follow, run\n"
-        "quorumd with --recover-alone --yes --take-over=ID,\n" ID_HINT,
-        get_be64(lineage->id), get_be64(lineage->id + 8));
+    buffer_printf(text,
+                  "Warning: running mounts and agents of the lineage %016" PRIx64 "%016" PRIx64 "\n"
+                  "will follow this ensemble as soon as it starts, and\n"
+                  "agents will install its older state on their hosts. Newer locks are lost, and\n"
+                  "those of dead hosts stay until their session timeout.\n"
+                  "Permanently stop the replicas of the previous ensemble.\n"
+                  "If an earlier restore or recovery lacked --take-over, hosts started since then\n"
+                  "have another lineage, and will refuse this ensemble. To let them follow, run\n"
+                  "quorumd with --recover-alone --yes --take-over=ID,\n" ID_HINT,
+                  get_be64(lineage->id), get_be64(lineage->id + 8));
 }

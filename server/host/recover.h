@@ -42,7 +42,7 @@ enum recover_result {
  * data that will be lost. Recovers the replica if `yes` is true. The process must exit afterwards. On failure, `error`
  * gets one sentence. Fails with ERR_CONFIG if the directory has a different id. Fails with ERR_INVALID if the directory holds
  * no ensemble or has a pending snapshot. Fails with ERR_BUSY if a replica is running on the directory. After ERR_CORRUPT,
- * ERR_IO, ERR_NO_SPACE or ERR_MEMORY, the operator can fix the cause and try again. */
+ * ERR_IO or ERR_NO_SPACE, the operator can fix the cause and try again. */
 enum err recover_alone(const struct config *config, bool yes, const struct take_over *take_over,
                        enum recover_result *out, struct buffer *text, struct buffer *error);
 

@@ -58,14 +58,10 @@ static void put_without_secret(struct loading *loading, const uint8_t *key, size
 {
     struct buffer *copy = &loading->value;
 
-    if (copy->err != ERR_OK) {
-        return;
-    }
     buffer_clear(copy);
-    if (buffer_append(copy, value, value_len) == ERR_OK) {
-        tree_key_row_drop_secret(key, key_len, copy->data, copy->len, loading->filler);
-        loading->rows.put(loading->rows.context, key, key_len, copy->data, copy->len);
-    }
+    buffer_append(copy, value, value_len);
+    tree_key_row_drop_secret(key, key_len, copy->data, copy->len, loading->filler);
+    loading->rows.put(loading->rows.context, key, key_len, copy->data, copy->len);
 }
 
 static void put_row(void *context, const void *key, size_t key_len, const void *value,
@@ -98,8 +94,8 @@ static bool name_key(void *arg, const struct tree_client_key *key)
 {
     struct restored *at = arg;
 
-    return buffer_printf(key->added_ns < 0 ? &at->awaiting : &at->keys, "    %s\n", key->name) ==
-           ERR_OK;
+    buffer_printf(key->added_ns < 0 ? &at->awaiting : &at->keys, "    %s\n", key->name);
+    return true;
 }
 
 /* A mistyped name would leave a revoked key working. */
@@ -113,7 +109,7 @@ static enum err list_keys(struct tree *tree, struct restored *out, struct buffer
         }
     }
     tree_client_keys(tree, /* after */ 0, name_key, out);
-    return out->keys.err != ERR_OK ? out->keys.err : out->awaiting.err;
+    return ERR_OK;
 }
 
 static enum err load_rows(struct loading *loading, const char *path, struct restored *out,
@@ -125,11 +121,9 @@ static enum err load_rows(struct loading *loading, const char *path, struct rest
     enum err err =
         backup_read(path, &(struct kv){.context = loading, .put = put_row}, make_room, loading,
                     out->takes_over && !out->lineage.is_known ? &out->lineage : NULL, error);
-    if (err == ERR_OK) {
-        err = loading->is_blocked ? ERR_NO_SPACE : loading->value.err;
-    }
     buffer_done(&loading->value);
-    return err;
+    TRY(err);
+    return loading->is_blocked ? ERR_NO_SPACE : ERR_OK;
 }
 
 static enum err restore_store(const struct config *config, const char *path, struct restored *out,
@@ -158,7 +152,7 @@ static enum err restore_store(const struct config *config, const char *path, str
         out->feature_level = tree_feature_level(tree);
         err = list_keys(tree, out, error);
     } else if (err == ERR_OK) {
-        err = ERR_MEMORY;
+        err = ERR_CORRUPT;
     }
     tree_free(tree);
     enum err closed = store_close(store);
@@ -235,32 +229,31 @@ static enum err make_replica(const struct config *config, const char *path, stru
         err = recover_restored(config, &at->lineage, error);
     }
     if (err != ERR_OK && error->len == 0) {
-        (void)buffer_printf(error, "cannot restore into %s: %s", config->data, err_text(err));
+        buffer_printf(error, "cannot restore into %s: %s", config->data, err_text(err));
     }
     return err;
 }
 
 /* A snapshot cannot know which of its keys were revoked later, so the operator must see them before any host can connect. */
-static enum err describe_keys(const struct restored *at, struct buffer *text)
+static void describe_keys(const struct restored *at, struct buffer *text)
 {
     if (at->keys.len == 0) {
-        (void)buffer_printf(text,
-                            "The snapshot has no keys that work. Add the key of each host again:\n"
+        buffer_printf(text, "The snapshot has no keys that work. Add the key of each host again:\n"
                             "quorumctl key add NAME --file FILE.\n");
     }
     if (at->keys.len == 0 && at->awaiting.len == 0) {
-        (void)buffer_printf(
+        buffer_printf(
             text, "Warning: it lacks their limits too, so a plain `key add` lets a host write the\n"
                   "whole tree. Give each key the limits that the nightly timer has listed in the\n"
                   "snapshot's .keys file.\n");
     }
     if (at->awaiting.len != 0) {
-        (void)buffer_printf(
+        buffer_printf(
             text, "These keys have no secret, and keep their limits when they are added again:\n%s",
             (const char *)at->awaiting.data);
     }
     if (at->awaiting.len != 0 && at->feature_level < FEATURE_AWAITED_SECRETS) {
-        (void)buffer_printf(
+        buffer_printf(
             text,
             "But while 'feature_level' holds the level at %" PRIu32
             ", `key add` refuses them. Then\n"
@@ -269,7 +262,7 @@ static enum err describe_keys(const struct restored *at, struct buffer *text)
             at->feature_level);
     }
     if (at->keys.len != 0) {
-        (void)buffer_printf(
+        buffer_printf(
             text,
             "The snapshot has these keys, with the secrets that they had then:\n%s"
             "Warning: a key that was removed or replaced since then works again, and its new\n"
@@ -277,20 +270,19 @@ static enum err describe_keys(const struct restored *at, struct buffer *text)
             "with 'listen = none' and correct it before any host can connect.\n",
             (const char *)at->keys.data);
     }
-    return text->err;
 }
 
-static enum err describe(const struct restored *at, struct buffer *text)
+static void describe(const struct restored *at, struct buffer *text)
 {
     if (at->takes_over) {
         recover_describe_take_over(&at->lineage, text);
     }
-    (void)buffer_printf(
-        text,
-        "Restored as of entry %" PRIu64 ". Start this replica: it is an ensemble of its own.\n"
-        "Add the others with empty directories and new ids: quorumctl members add.\n",
-        at->index);
-    return describe_keys(at, text);
+    buffer_printf(text,
+                  "Restored as of entry %" PRIu64
+                  ". Start this replica: it is an ensemble of its own.\n"
+                  "Add the others with empty directories and new ids: quorumctl members add.\n",
+                  at->index);
+    describe_keys(at, text);
 }
 
 enum err restore(const struct config *config, const char *path, const struct take_over *take_over,
@@ -301,7 +293,7 @@ enum err restore(const struct config *config, const char *path, const struct tak
     enum err err = make_replica(config, path, &at, error);
 
     if (err == ERR_OK) {
-        err = describe(&at, text);
+        describe(&at, text);
     }
     buffer_done(&at.keys);
     buffer_done(&at.awaiting);

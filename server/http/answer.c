@@ -13,13 +13,15 @@
 
 enum err answer_json(struct answer *answer, json_t *json)
 {
-    char *text = json != NULL ? json_dumps(json, JSON_INDENT(2)) : NULL;
-    enum err err = text != NULL ? buffer_printf(&answer->body, "%s\n", text) : ERR_MEMORY;
+    AUTO_FREE char *text = json != NULL ? json_dumps(json, JSON_INDENT(2)) : NULL;
 
-    answer->type = "application/json";
-    free(text);
     json_decref(json);
-    return err;
+    if (text == NULL) {
+        return ERR_INVALID;
+    }
+    answer->type = "application/json";
+    buffer_printf(&answer->body, "%s\n", text);
+    return ERR_OK;
 }
 
 enum err answer_failure(struct answer *answer, enum err err)
@@ -32,14 +34,10 @@ enum err answer_failure(struct answer *answer, enum err err)
 
 json_t *json_of_name(const void *bytes, size_t len)
 {
-    struct buffer text = {0};
-    json_t *json = NULL;
+    AUTO(buffer_done) struct buffer text = {0};
 
-    if (text_escape(&text, bytes, len, /* blanks_too */ false) == ERR_OK) {
-        json = json_stringn(text.data != NULL ? (const char *)text.data : "", text.len);
-    }
-    buffer_done(&text);
-    return json;
+    text_escape(&text, bytes, len, /* blanks_too */ false);
+    return json_stringn(text.data != NULL ? (const char *)text.data : "", text.len);
 }
 
 struct tree_identity anonymous(void)
@@ -70,26 +68,22 @@ json_t *json_of_path(struct replica *replica, uint64_t ino)
     return json != NULL ? json : json_null();
 }
 
-enum err metric_of_path(struct buffer *out, const char *name, const json_t *path, const char *state,
-                        uint64_t value)
+void metric_of_path(struct buffer *out, const char *name, const json_t *path, const char *state,
+                    uint64_t value)
 {
-    struct buffer labels = {0};
-    enum err err = buffer_printf(&labels, "path=\"");
+    AUTO(buffer_done) struct buffer labels = {0};
 
+    buffer_printf(&labels, "path=\"");
     /* Newlines need no escaping here, because json_of_name has already escaped them. */
-    for (const char *at = json_is_string(path) ? json_string_value(path) : "(other)";
-         *at != '\0' && err == ERR_OK; at++) {
+    for (const char *at = json_is_string(path) ? json_string_value(path) : "(other)"; *at != '\0';
+         at++) {
         const char escaped[] = {'\\', *at};
         bool is_special = *at == '"' || *at == '\\';
-        err = buffer_append(&labels, is_special ? escaped : at, is_special ? 2 : 1);
+        buffer_append(&labels, is_special ? escaped : at, is_special ? 2 : 1);
     }
-    if (err == ERR_OK) {
-        err = state != NULL ? buffer_printf(&labels, "\",state=\"%s\"", state)
-                            : buffer_printf(&labels, "\"");
+    buffer_printf(&labels, "\"");
+    if (state != NULL) {
+        buffer_printf(&labels, ",state=\"%s\"", state);
     }
-    if (err == ERR_OK) {
-        err = prometheus_value(out, name, (const char *)labels.data, value);
-    }
-    buffer_done(&labels);
-    return err;
+    prometheus_value(out, name, (const char *)labels.data, value);
 }

@@ -49,13 +49,12 @@ answer_fn answer_script;    /* page.c: its script */
 /* True if answer_commands would list the connections, which takes long if there are thousands. */
 bool commands_is_slow(const struct question *question);
 
-/* Makes `json` the body of the answer, and releases `json`. Fails with ERR_MEMORY if memory runs out or `json` is
- * NULL. */
+/* Makes `json` the body of the answer, and releases `json`. Fails with ERR_INVALID if `json` is NULL, as json_pack
+ * returns for a text that is not UTF-8. */
 enum err answer_json(struct answer *answer, json_t *json);
 /* Answers with the text of `err`, and a status that fits it. */
 enum err answer_failure(struct answer *answer, enum err err);
-/* Returns a name or path as a JSON string, with \xNN for bytes that are not text (common/base/text.h). Returns NULL if out
- * of memory. */
+/* Returns a name or path as a JSON string, with \xNN for bytes that are not text (common/base/text.h). */
 json_t *json_of_name(const void *bytes, size_t len);
 
 /* The identity of an HTTP request: an unauthenticated client. */
@@ -63,9 +62,9 @@ struct tree_identity anonymous(void);
 /* Returns the path of a node, or json_null if the node no longer exists or an anonymous client cannot reach it. */
 json_t *json_of_path(struct replica *replica, uint64_t ino);
 /* Appends one value of a metric. The value gets the label `path`, and also the label `state` if `state` is not NULL. If
- * `path` is not a JSON string, the label shows "(other)" in place of the hidden path. Can fail with ERR_MEMORY. */
-enum err metric_of_path(struct buffer *out, const char *name, const json_t *path, const char *state,
-                        uint64_t value);
+ * `path` is not a JSON string, the label shows "(other)" in place of the hidden path. */
+void metric_of_path(struct buffer *out, const char *name, const json_t *path, const char *state,
+                    uint64_t value);
 
-/* Appends the metrics of the directories that have a history (histories.c). Fails with ERR_MEMORY. */
-enum err histories_metrics(struct replica *replica, struct buffer *out);
+/* Appends the metrics of the directories that have a history (histories.c). */
+void histories_metrics(struct replica *replica, struct buffer *out);

@@ -214,24 +214,22 @@ static enum err answer_node(const struct question *question, struct answer *answ
     const struct tree_identity who = anonymous();
     const char *text = question->argument(question, "path");
     const char *after = question->argument(question, "after");
-    struct buffer path = {0};
+    AUTO(buffer_done) struct buffer path = {0};
     struct node_attr attr;
 
     text = text != NULL && text[0] != '\0' ? text : "/";
     enum err err = text_unescape(&path, text, strlen(text));
-    if (err == ERR_OK) {
-        err = buffer_printf(&path, "%s", ""); /* makes it a C string */
+    if (err != ERR_OK) {
+        return answer_failure(answer, err);
     }
-    if (err == ERR_OK) {
-        const struct tree_address at = {.path = path.data, .path_len = path.len};
-        err = tree_try_lookup(tree, &at, &who, &attr, /* parent */ NULL);
+    buffer_printf(&path, "%s", ""); /* makes it a C string */
+    const struct tree_address at = {.path = path.data, .path_len = path.len};
+    err = tree_try_lookup(tree, &at, &who, &attr, /* parent */ NULL);
+    if (err != ERR_OK) {
+        return answer_failure(answer, err);
     }
-    err = err == ERR_OK
-              ? answer_json(answer, node_json(tree, &path, &attr,
-                                              after != NULL ? strtoull(after, NULL, 10) : 0))
-              : answer_failure(answer, err);
-    buffer_done(&path);
-    return err;
+    return answer_json(
+        answer, node_json(tree, &path, &attr, after != NULL ? strtoull(after, NULL, 10) : 0));
 }
 
 enum err answer_tree(const struct question *question, struct answer *answer)

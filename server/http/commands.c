@@ -47,16 +47,12 @@ static json_t *value_of(const char *text)
     return json_of_name(text, strlen(text));
 }
 
-/* Returns the output of a four-letter word as a C string that `memory` owns, or "" on an error. */
+/* Returns the output of a four-letter word as a C string that `memory` owns, or "" for an unknown word. */
 static char *text_of(struct replica *replica, const char *word, struct buffer *memory)
 {
-    static char none[1];
-    enum err err = zk_word_text(replica, word, memory);
-
-    if (err == ERR_OK) {
-        err = buffer_append_u8(memory, '\0');
-    }
-    return err == ERR_OK ? (char *)memory->data : none;
+    (void)zk_word_text(replica, word, memory);
+    buffer_append_u8(memory, '\0');
+    return (char *)memory->data;
 }
 
 /* Adds the output of a four-letter word to `to`. Each line is a key, a separator and a value. */
@@ -212,8 +208,8 @@ static void put_voters(struct replica *replica, json_t *to)
     struct quorum_servers servers = {.count = 0};
     json_t *config = json_object();
 
-    for (size_t i = 0; reconfig_servers(replica, members, &servers) == ERR_OK && i < members->count;
-         i++) {
+    reconfig_servers(replica, members, &servers);
+    for (size_t i = 0; i < members->count; i++) {
         char id[24];
         (void)snprintf(id, sizeof(id), "%" PRIu64, members->member[i].id);
         if (members->member[i].voter) {
@@ -280,16 +276,13 @@ static const struct command *find_command(const char *name)
     return NULL;
 }
 
-static enum err list_commands(struct answer *answer)
+static void list_commands(struct answer *answer)
 {
-    enum err err = ERR_OK;
-
     answer->type = "text/html";
-    for (size_t i = 0; i < COMMANDS && err == ERR_OK; i++) {
-        err = buffer_printf(&answer->body, "<a href=\"/commands/%s\">%s</a>\n<br/>\n",
-                            commands[i].name, commands[i].name);
+    for (size_t i = 0; i < COMMANDS; i++) {
+        buffer_printf(&answer->body, "<a href=\"/commands/%s\">%s</a>\n<br/>\n", commands[i].name,
+                      commands[i].name);
     }
-    return err;
 }
 
 /* Adds the result to `to`. Returns NULL, or the error. */
@@ -334,7 +327,8 @@ enum err answer_commands(const struct question *question, struct answer *answer)
     json_t *error = NULL;
 
     if (*name == '\0') {
-        return list_commands(answer);
+        list_commands(answer);
+        return ERR_OK;
     }
     json_t *json = json_object();
     if (command == NULL) {

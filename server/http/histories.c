@@ -74,27 +74,22 @@ enum err answer_histories(const struct question *question, struct answer *answer
     return answer_json(answer, json);
 }
 
-enum err histories_metrics(struct replica *replica, struct buffer *out)
+void histories_metrics(struct replica *replica, struct buffer *out)
 {
     struct tree_history history;
-    struct buffer path = {0};
+    AUTO(buffer_done) struct buffer path = {0};
     uint64_t hidden_bytes = 0;
-    enum err err =
-        prometheus_head(out, "history_bytes", "gauge", "bytes used by the history of a directory");
 
-    for (uint64_t ino = 0; err == ERR_OK && tree_history_next(replica->tree, ino, &history);
-         ino = history.ino + 1) {
+    prometheus_head(out, "history_bytes", "gauge", "bytes used by the history of a directory");
+    for (uint64_t ino = 0; tree_history_next(replica->tree, ino, &history); ino = history.ino + 1) {
         if (find_public_path(replica, history.ino, &path)) {
-            json_t *name = json_of_name(path.data, path.len);
-            err = metric_of_path(out, "history_bytes", name, NULL, history.bytes);
-            json_decref(name);
+            json_auto_t *name = json_of_name(path.data, path.len);
+            metric_of_path(out, "history_bytes", name, NULL, history.bytes);
         } else {
             hidden_bytes += history.bytes;
         }
     }
-    buffer_done(&path);
-    if (err == ERR_OK && hidden_bytes != 0) {
-        err = metric_of_path(out, "history_bytes", NULL, NULL, hidden_bytes);
+    if (hidden_bytes != 0) {
+        metric_of_path(out, "history_bytes", NULL, NULL, hidden_bytes);
     }
-    return err;
 }

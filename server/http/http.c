@@ -172,7 +172,8 @@ static enum err refuse(struct answer *answer, unsigned status, const char *why)
     answer->status = status;
     answer->type = "text/plain; charset=utf-8";
     buffer_clear(&answer->body);
-    return buffer_printf(&answer->body, "%s\n", why);
+    buffer_printf(&answer->body, "%s\n", why);
+    return ERR_OK;
 }
 
 static enum err answer_slow_page(struct http *http, const struct page *page,
@@ -279,7 +280,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     }
     if (find_answer(http, &question, method, path, &answer) != ERR_OK) {
         buffer_done(&answer.body);
-        return MHD_NO; /* Out of memory, so close the connection. */
+        return MHD_NO; /* There is no answer, so close the connection. */
     }
     return send_answer(connection, &answer);
 }
@@ -354,12 +355,9 @@ void http_accept(void *arg, int fd)
 
 struct http *http_new(uv_loop_t *loop, struct replica *replica, const struct http_names *names)
 {
-    struct http *http = calloc(1, sizeof(*http));
+    struct http *http = xcalloc(1, sizeof(*http));
     const union MHD_DaemonInfo *info = NULL;
 
-    if (http == NULL) {
-        return NULL;
-    }
     http->replica = replica;
     for (size_t i = 0; i < sizeof(http->clients) / sizeof(http->clients[0]); i++) {
         http->clients[i].fd = -1;

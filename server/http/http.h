@@ -19,7 +19,7 @@ struct http_names {
     const char *name[HTTP_NAMES_MAX]; /* host names accepted in the Host header; NULL: unused */
 };
 
-/* The names are copied. Returns NULL if out of memory. */
+/* The names are copied. Returns NULL if libmicrohttpd cannot start. */
 struct http *http_new(uv_loop_t *loop, struct replica *replica, const struct http_names *names);
 /* Callback for ports_start, with the struct http as `arg`. Serves a new connection and takes ownership of `fd`. */
 void http_accept(void *arg, int fd);

@@ -260,11 +260,8 @@ static void add_node(struct table *table, uint64_t ino)
 
 void lock_table_put(struct replica *replica, json_t *to)
 {
-    struct table *table = calloc(1, sizeof *table);
+    AUTO_FREE struct table *table = xcalloc(1, sizeof *table);
 
-    if (table == NULL) {
-        return;
-    }
     table->replica = replica;
     table->rows = json_array();
     find_nodes(table);
@@ -274,5 +271,4 @@ void lock_table_put(struct replica *replica, json_t *to)
     }
     (void)json_object_set_new(to, "locks", table->rows);
     (void)json_object_set_new(to, "more_locks", json_boolean(table->is_cut));
-    free(table);
 }

@@ -19,31 +19,28 @@
 #include "server/http/rollout_survey.h"
 #include "server/native/native.h"
 
-/* answer_metrics checks the buffer's error once, at the end. */
-#define PRINT(out, ...) ((void)buffer_printf(out, __VA_ARGS__))
-
 static void head(struct buffer *out, const char *name, const char *type, const char *help)
 {
-    (void)prometheus_head(out, name, type, help);
+    prometheus_head(out, name, type, help);
 }
 
 static void gauge(struct buffer *out, const char *name, const char *help, uint64_t value)
 {
     head(out, name, "gauge", help);
-    (void)prometheus_value(out, name, "", value);
+    prometheus_value(out, name, "", value);
 }
 
 static void counter(struct buffer *out, const char *name, const char *help, uint64_t value)
 {
     head(out, name, "counter", help);
-    (void)prometheus_value(out, name, "", value);
+    prometheus_value(out, name, "", value);
 }
 
 static void histogram(struct buffer *out, const char *name, const char *help,
                       const struct histogram *from)
 {
     head(out, name, "histogram", help);
-    (void)prometheus_histogram(out, name, "", from);
+    prometheus_histogram(out, name, "", from);
 }
 
 /* ---- this replica ---- */
@@ -55,8 +52,8 @@ static void put_replica(struct buffer *out, struct replica *replica, const struc
 
     replica_raft_status(replica, &raft);
     head(out, "info", "gauge", "version of the program");
-    PRINT(out, "quorumfs_info{version=\"%s\",id=\"%" PRIu64 "\"} 1\n", version_text,
-          replica->identity.id);
+    buffer_printf(out, "quorumfs_info{version=\"%s\",id=\"%" PRIu64 "\"} 1\n", version_text,
+                  replica->identity.id);
     gauge(out, "up", "1 if this replica answers reads", replica->serving);
     gauge(out, "ready", "1 if this replica accepts changes", health->state != HEALTH_NO_CHANGES);
     gauge(out, "is_leader", "1 if this replica is the leader",
@@ -124,7 +121,7 @@ static void put_kinds(struct buffer *out, const char *name, const char *help,
         char label[64];
         if (field != NULL && histogram_count(&kinds[i]) != 0) {
             (void)snprintf(label, sizeof(label), "operation=\"%s\"", field->name);
-            (void)prometheus_histogram(out, name, label, &kinds[i]);
+            prometheus_histogram(out, name, label, &kinds[i]);
         }
     }
 }
@@ -184,8 +181,8 @@ static void put_member_gauge(struct buffer *out, const struct health *health, si
     for (size_t i = 0; i < health->member_count; i++) {
         row = member_gauge(&health->member[i], index);
         if (row.is_known) {
-            PRINT(out, "quorumfs_%s{member=\"%" PRIu64 "\"} %.16g\n", row.name,
-                  health->member[i].id, row.value);
+            buffer_printf(out, "quorumfs_%s{member=\"%" PRIu64 "\"} %.16g\n", row.name,
+                          health->member[i].id, row.value);
         }
     }
 }
@@ -196,12 +193,12 @@ static void put_health(struct buffer *out, const struct health *health)
 
     head(out, "health", "gauge", "1 if this replica sees the ensemble in this state");
     for (unsigned i = 0; i < HEALTH_STATES; i++) {
-        PRINT(out, "quorumfs_health{state=\"%s\"} %d\n", health_state_name((enum health_state)i),
-              health->state == i ? 1 : 0);
+        buffer_printf(out, "quorumfs_health{state=\"%s\"} %d\n",
+                      health_state_name((enum health_state)i), health->state == i ? 1 : 0);
     }
     head(out, "spare_voters", "gauge",
          "how many more voters can fail before changes stop; negative if there is no majority");
-    PRINT(out, "quorumfs_spare_voters %d\n", health->spare_voters);
+    buffer_printf(out, "quorumfs_spare_voters %d\n", health->spare_voters);
     for (size_t i = 0; i < MEMBER_GAUGES; i++) {
         put_member_gauge(out, health, i);
     }
@@ -209,15 +206,16 @@ static void put_health(struct buffer *out, const struct health *health)
          "program version of each reachable member; 'unknown' if the member reports none");
     for (const struct health_member *member = health->member; member < end; member++) {
         if (!member->has[RISK_UNREACHABLE]) {
-            PRINT(out, "quorumfs_member_info{member=\"%" PRIu64 "\",version=\"%s\"} 1\n",
-                  member->id, member->version != NULL ? member->version : "unknown");
+            buffer_printf(out, "quorumfs_member_info{member=\"%" PRIu64 "\",version=\"%s\"} 1\n",
+                          member->id, member->version != NULL ? member->version : "unknown");
         }
     }
     head(out, "member_risk", "gauge", "1 if the member has this problem");
     for (const struct health_member *member = health->member; member < end; member++) {
         for (unsigned risk = 0; risk < HEALTH_RISKS; risk++) {
-            PRINT(out, "quorumfs_member_risk{member=\"%" PRIu64 "\",reason=\"%s\"} %d\n",
-                  member->id, health_risk_name((enum health_risk)risk), member->has[risk] ? 1 : 0);
+            buffer_printf(out, "quorumfs_member_risk{member=\"%" PRIu64 "\",reason=\"%s\"} %d\n",
+                          member->id, health_risk_name((enum health_risk)risk),
+                          member->has[risk] ? 1 : 0);
         }
     }
 }
@@ -231,12 +229,12 @@ static void put_disk_times(struct buffer *out, const struct replica *replica)
     }
     head(out, "last_damage_seconds", "gauge",
          "Unix time at which this replica last found corrupt or unreadable data; 0: never");
-    PRINT(out, "quorumfs_last_damage_seconds{member=\"%" PRIu64 "\"} %" PRIu64 "\n",
-          replica->identity.id, times->damaged_s);
+    buffer_printf(out, "quorumfs_last_damage_seconds{member=\"%" PRIu64 "\"} %" PRIu64 "\n",
+                  replica->identity.id, times->damaged_s);
     head(out, "last_scrub_seconds", "gauge",
          "Unix time of this replica's last scrub that found all data intact; 0: never");
-    PRINT(out, "quorumfs_last_scrub_seconds{member=\"%" PRIu64 "\"} %" PRIu64 "\n",
-          replica->identity.id, times->scrubbed_s);
+    buffer_printf(out, "quorumfs_last_scrub_seconds{member=\"%" PRIu64 "\"} %" PRIu64 "\n",
+                  replica->identity.id, times->scrubbed_s);
     gauge(out, "last_snapshot_seconds",
           "Unix time at which a snapshot was last saved, through any replica; 0: never",
           times->snapshot_saved_s);
@@ -253,11 +251,9 @@ enum err answer_metrics(const struct question *question, struct answer *answer)
     put_process(out, replica);
     put_disk_times(out, replica);
     put_latencies(out, &replica->stats);
-    enum err err = histories_metrics(replica, out);
-    if (err == ERR_OK) {
-        err = rollout_survey_metrics(question->survey, out);
-    }
+    histories_metrics(replica, out);
+    rollout_survey_metrics(question->survey, out);
     put_health(out, &health);
     answer->type = "text/plain; version=0.0.4";
-    return err != ERR_OK ? err : out->err;
+    return ERR_OK;
 }

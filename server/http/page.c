@@ -18,12 +18,14 @@ enum err answer_page(const struct question *question, struct answer *answer)
 {
     (void)question;
     answer->type = "text/html; charset=utf-8";
-    return buffer_append(&answer->body, page_begin, (size_t)(page_end - page_begin));
+    buffer_append(&answer->body, page_begin, (size_t)(page_end - page_begin));
+    return ERR_OK;
 }
 
 enum err answer_script(const struct question *question, struct answer *answer)
 {
     (void)question;
     answer->type = "text/javascript; charset=utf-8";
-    return buffer_append(&answer->body, script_begin, (size_t)(script_end - script_begin));
+    buffer_append(&answer->body, script_begin, (size_t)(script_end - script_begin));
+    return ERR_OK;
 }

@@ -30,17 +30,18 @@ static size_t add_path(const struct public_log *log, struct node_name below, uin
 {
     size_t begin = text->len;
 
-    if (buffer_append(text, log->dir.bytes, log->dir.len) == ERR_OK &&
-        buffer_append(text, below.bytes, below.len) == ERR_OK &&
-        buffer_append(text, "/", text->len == begin ? 1 : 0) == ERR_OK) {
-        const uint8_t *path = text->data + begin;
-        size_t len = text->len - begin;
-        size_t dir_len = below.len != 0 ? (size_t)((uint8_t *)memrchr(path, '/', len) - path) : len;
-        if (public_check_listable(log->tree, path, dir_len, 0) != ERR_ACCESS &&
-            (public_check_listable(log->tree, path, dir_len, zxid) == ERR_OK ||
-             public_check_listable(log->tree, path, dir_len, zxid - 1) == ERR_OK)) {
-            return len;
-        }
+    buffer_append(text, log->dir.bytes, log->dir.len);
+    buffer_append(text, below.bytes, below.len);
+    if (text->len == begin) {
+        buffer_append_u8(text, '/');
+    }
+    const uint8_t *path = text->data + begin;
+    size_t len = text->len - begin;
+    size_t dir_len = below.len != 0 ? (size_t)((uint8_t *)memrchr(path, '/', len) - path) : len;
+    if (public_check_listable(log->tree, path, dir_len, 0) != ERR_ACCESS &&
+        (public_check_listable(log->tree, path, dir_len, zxid) == ERR_OK ||
+         public_check_listable(log->tree, path, dir_len, zxid - 1) == ERR_OK)) {
+        return len;
     }
     text->len = begin;
     return 0;
@@ -62,8 +63,9 @@ static bool add_change(void *arg, const struct tree_logged *logged)
     /* A zero byte and the writer's key may follow the text (writer.h). */
     size_t writer_len = strnlen((const char *)logged->writer.bytes, logged->writer.len);
 
-    if (text->len != 0 && buffer_append(text, logged->writer.bytes, writer_len) == ERR_OK &&
-        buffer_append(text, logged->note.bytes, logged->note.len) == ERR_OK) {
+    if (text->len != 0) {
+        buffer_append(text, logged->writer.bytes, writer_len);
+        buffer_append(text, logged->note.bytes, logged->note.len);
         Wire__LoggedChange *change = &log->changes[log->count++];
         *change = *WIRE(
             LoggedChange, logged_change, .zxid = logged->zxid, .time_ns = logged->time_ns,

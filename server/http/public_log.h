@@ -30,15 +30,15 @@ struct public_log {
 /* Checks that an anonymous client may list the directory as of `zxid`; 0 means now. */
 enum err public_check_listable(struct tree *tree, const uint8_t *path, size_t len, uint64_t zxid);
 
-/* Reads the lines of an absolute path, which must be a C string. Fails like tree_history_find, or with ERR_MEMORY. Call
+/* Reads the lines of an absolute path, which must be a C string. Fails like tree_history_find. Call
  * public_log_done in any case. */
 enum err public_log_read(struct tree *tree, const struct buffer *path, struct public_log *out);
 void public_log_done(struct public_log *log);
 
-/* Returns the JSON form of a line, or NULL if out of memory. */
+/* Returns the JSON form of a line. */
 json_t *public_log_line_json(const struct log_line *line);
 
-/* Returns the last failed deploy among the changes, or JSON null. Returns NULL if out of memory. */
+/* Returns the last failed deploy among the changes, or JSON null. */
 json_t *public_log_failure_json(const struct public_log *log);
 
 /* Returns the versions of an absolute path that hosts run, as a JSON list. `zxids` is as for versions_list. A version has a

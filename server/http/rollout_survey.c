@@ -39,7 +39,7 @@ static json_int_t number_of(const json_t *object, const char *key)
     return json_integer_value(json_object_get(object, key));
 }
 
-/* Returns the row for a path, or NULL if out of memory. The survey owns the row. */
+/* Returns the row for a path. The survey owns the row. */
 static json_t *row_of(json_t *rows, ProtobufCBinaryData path)
 {
     json_t *name = json_of_name(path.data, path.len <= PATH_BYTES_SHOWN ? path.len : 0);
@@ -239,10 +239,11 @@ static size_t add_failed_deploy(const struct rollout_survey *survey, struct repl
         (void)json_object_set_new(row, "failed_deploy", json_null());
         return 0;
     }
-    if (text_unescape(&path, key, strlen(key)) == ERR_OK &&
-        buffer_printf(&path, "%s", "") == ERR_OK &&
-        public_log_read(replica->tree, &path, &log) == ERR_OK) {
-        (void)json_object_set_new(row, "failed_deploy", public_log_failure_json(&log));
+    if (text_unescape(&path, key, strlen(key)) == ERR_OK) {
+        buffer_printf(&path, "%s", ""); /* makes it a C string */
+        if (public_log_read(replica->tree, &path, &log) == ERR_OK) {
+            (void)json_object_set_new(row, "failed_deploy", public_log_failure_json(&log));
+        }
     }
     public_log_done(&log);
     buffer_done(&path);
@@ -268,21 +269,19 @@ static size_t add_versions(struct replica *replica, const char *key, json_t *row
 {
     json_t *hosts = json_object_get(row, "versions");
     size_t count = json_array_size(hosts);
-    uint64_t *zxids = calloc(count + 1, sizeof *zxids);
-    struct buffer path = {0};
+    AUTO_FREE uint64_t *zxids = xcalloc(count, sizeof *zxids);
+    AUTO(buffer_done) struct buffer path = {0};
     size_t reads = 0;
 
-    for (size_t i = 0; zxids != NULL && i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         zxids[i] = (uint64_t)json_integer_value(json_array_get(hosts, i));
     }
     (void)json_array_clear(hosts);
-    if (zxids != NULL && count != 0 && text_unescape(&path, key, strlen(key)) == ERR_OK) {
+    if (count != 0 && text_unescape(&path, key, strlen(key)) == ERR_OK) {
         (void)json_object_set_new(
             row, "versions", public_log_versions_json(replica->tree, &path, zxids, count, &reads));
         name_running_versions(replica->tree, &path, json_object_get(row, "refusals"), &reads);
     }
-    buffer_done(&path);
-    free(zxids);
     return reads;
 }
 
@@ -343,52 +342,48 @@ json_t *rollout_survey_json(const struct rollout_survey *survey)
 
 /* ---- metrics ---- */
 
-static enum err put_counts(struct buffer *out, const json_t *row, const char *name,
-                           const char *const *keys, size_t count)
+static void put_counts(struct buffer *out, const json_t *row, const char *name,
+                       const char *const *keys, size_t count)
 {
-    enum err err = ERR_OK;
-
-    for (size_t i = 0; i < count && err == ERR_OK; i++) {
-        err = metric_of_path(out, name, json_object_get(row, "path"), keys[i],
-                             (uint64_t)number_of(row, keys[i]));
+    for (size_t i = 0; i < count; i++) {
+        metric_of_path(out, name, json_object_get(row, "path"), keys[i],
+                       (uint64_t)number_of(row, keys[i]));
     }
-    return err;
 }
 
-static enum err put_hosts(struct buffer *out, const json_t *row)
+static void put_hosts(struct buffer *out, const json_t *row)
 {
-    return put_counts(out, row, "hosts", states, STATES);
+    put_counts(out, row, "hosts", states, STATES);
 }
 
-static enum err put_troubles(struct buffer *out, const json_t *row)
+static void put_troubles(struct buffer *out, const json_t *row)
 {
-    return put_counts(out, row, "hosts_in_trouble", troubles, TROUBLES);
+    put_counts(out, row, "hosts_in_trouble", troubles, TROUBLES);
 }
 
-static enum err put_deploy(struct buffer *out, const json_t *row)
+static void put_deploy(struct buffer *out, const json_t *row)
 {
-    return metric_of_path(
-        out, "deploy_abandoned", json_object_get(row, "path"), NULL,
-        json_is_true(json_object_get(json_object_get(row, "deploy"), "abandoned")));
+    metric_of_path(out, "deploy_abandoned", json_object_get(row, "path"), NULL,
+                   json_is_true(json_object_get(json_object_get(row, "deploy"), "abandoned")));
 }
 
-static enum err put_pin(struct buffer *out, const json_t *row)
+static void put_pin(struct buffer *out, const json_t *row)
 {
     const json_t *pin = json_object_get(row, "pin");
 
     if (pin == NULL) {
-        return ERR_OK;
+        return;
     }
-    return metric_of_path(out, "pinned_since_seconds", json_object_get(row, "path"), NULL,
-                          (uint64_t)number_of(pin, "time_ms") / 1000);
+    metric_of_path(out, "pinned_since_seconds", json_object_get(row, "path"), NULL,
+                   (uint64_t)number_of(pin, "time_ms") / 1000);
 }
 
-enum err rollout_survey_metrics(const struct rollout_survey *survey, struct buffer *out)
+void rollout_survey_metrics(const struct rollout_survey *survey, struct buffer *out)
 {
     static const struct {
         const char *name;
         const char *help;
-        enum err (*put)(struct buffer *out, const json_t *row);
+        void (*put)(struct buffer *out, const json_t *row);
     } metrics[] = {
         {"hosts", "hosts that watch a path, by the state of its newest change", put_hosts},
         {"hosts_in_trouble",
@@ -398,14 +393,12 @@ enum err rollout_survey_metrics(const struct rollout_survey *survey, struct buff
         {"pinned_since_seconds", "time of the oldest 'rollout only' that applies to a path",
          put_pin},
     };
-    enum err err = ERR_OK;
 
-    for (size_t i = 0; i < sizeof metrics / sizeof metrics[0] && err == ERR_OK; i++) {
-        err = prometheus_head(out, metrics[i].name, "gauge", metrics[i].help);
-        for (void *at = json_object_iter(survey->result); at != NULL && err == ERR_OK;
+    for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
+        prometheus_head(out, metrics[i].name, "gauge", metrics[i].help);
+        for (void *at = json_object_iter(survey->result); at != NULL;
              at = json_object_iter_next(survey->result, at)) {
-            err = metrics[i].put(out, json_object_iter_value(at));
+            metrics[i].put(out, json_object_iter_value(at));
         }
     }
-    return err;
 }

@@ -32,5 +32,5 @@ void rollout_survey_done(struct rollout_survey *survey);
 
 /* Returns the rows of the survey as a new JSON array. */
 json_t *rollout_survey_json(const struct rollout_survey *survey);
-/* Appends the metrics of hosts and pins. Fails with ERR_MEMORY. */
-enum err rollout_survey_metrics(const struct rollout_survey *survey, struct buffer *out);
+/* Appends the metrics of hosts and pins. */
+void rollout_survey_metrics(const struct rollout_survey *survey, struct buffer *out);

@@ -31,14 +31,12 @@ void sizes_ask(struct sizes *sizes, struct node_name dir, struct node_name name,
 {
     size_t dir_len = dir.len > 1 ? dir.len : 0;
     const struct item item = {.sum = sum, .path_len = dir_len + 1 + name.len};
-    uint8_t *room = item.path_len <= PATH_BYTES_MAX
-                        ? buffer_reserve(&sizes->queue, sizeof item + item.path_len)
-                        : NULL;
 
-    if (room == NULL) {
+    if (item.path_len > PATH_BYTES_MAX) {
         sum->is_partial = true;
         return;
     }
+    uint8_t *room = buffer_reserve(&sizes->queue, sizeof item + item.path_len);
     room = mempcpy(mempcpy(room, &item, sizeof item), dir.bytes, dir_len);
     *room = '/';
     memcpy(room + 1, name.bytes, name.len);

@@ -37,7 +37,8 @@ static enum err report_health(const struct replica *replica, bool is_good_anyway
     health_evaluate(replica, &health);
     bool is_good = is_good_anyway || health.state != HEALTH_NO_CHANGES;
     answer->status = is_good ? 200 : 503;
-    return buffer_printf(&answer->body, "%s\n", is_good ? "ok" : health.refusal);
+    buffer_printf(&answer->body, "%s\n", is_good ? "ok" : health.refusal);
+    return ERR_OK;
 }
 
 enum err answer_health(const struct question *question, struct answer *answer)
@@ -77,9 +78,8 @@ static json_t *members_json(struct replica *replica, const struct health *health
     struct quorum_servers servers = {.count = 0};
     json_t *list = json_array();
 
-    if (replica->identity.formed &&
-        reconfig_servers(replica, members_now(replica), &servers) != ERR_OK) {
-        return list;
+    if (replica->identity.formed) {
+        reconfig_servers(replica, members_now(replica), &servers);
     }
     for (size_t i = 0; i < health->member_count; i++) {
         const char *clients = i < servers.count ? servers.server[i].clients : "";
@@ -178,18 +178,15 @@ static json_t *session_json(struct replica *replica, const struct tree_session *
 
 static void put_sessions(struct replica *replica, json_t *to)
 {
-    struct session_list *sessions = calloc(1, sizeof(*sessions));
+    AUTO_FREE struct session_list *sessions = xcalloc(1, sizeof(*sessions));
     json_t *list = json_array();
 
-    if (sessions != NULL) {
-        tree_sessions(replica->tree, 0, add_session, sessions);
-        for (size_t i = 0; i < sessions->count; i++) {
-            (void)json_array_append_new(list, session_json(replica, &sessions->session[i]));
-        }
-        (void)json_object_set_new(to, "more", json_boolean(sessions->has_more));
+    tree_sessions(replica->tree, 0, add_session, sessions);
+    for (size_t i = 0; i < sessions->count; i++) {
+        (void)json_array_append_new(list, session_json(replica, &sessions->session[i]));
     }
+    (void)json_object_set_new(to, "more", json_boolean(sessions->has_more));
     (void)json_object_set_new(to, "sessions", list);
-    free(sessions);
 }
 
 /* ---- slow changes and large directories ---- */

@@ -26,24 +26,13 @@ struct log_segment *log_tail(struct log *log)
 
 /* ---- segments ---- */
 
-enum err log_segments_reserve(struct log *log)
-{
-    if (log->segment_count < log->segment_capacity) {
-        return ERR_OK;
-    }
-    CHECK(pthread_mutex_lock(&log->lock) == 0);
-    enum err err = ARRAY_GROW(log->segments, log->segment_capacity, log->segment_count + 1);
-    CHECK(pthread_mutex_unlock(&log->lock) == 0);
-    return err;
-}
-
 void log_segments_add(struct log *log, const struct log_header *header)
 {
     uint64_t first_index = header->before.index + 1;
 
-    CHECK(log->segment_count < log->segment_capacity);
     CHECK(log->segment_count == 0 || log_tail(log)->first_index < first_index);
     CHECK(pthread_mutex_lock(&log->lock) == 0);
+    ARRAY_GROW(log->segments, log->segment_capacity, log->segment_count + 1);
     log->segments[log->segment_count] = (struct log_segment){.first_index = first_index,
                                                              .before = header->before,
                                                              .end = LOG_SECTOR_BYTES,
@@ -76,12 +65,9 @@ enum err log_segment_abandon(struct log_file *file, enum err err)
 enum err log_segment_make(struct log *log, struct log_header *header, struct log_file *out)
 {
     uint8_t sector[LOG_SECTOR_BYTES];
-    enum err err = log_segments_reserve(log);
 
     log_header_encode(sector, header);
-    if (err == ERR_OK) {
-        err = log_segment_begin(log, sizeof(sector), out);
-    }
+    enum err err = log_segment_begin(log, sizeof(sector), out);
     if (err == ERR_OK) {
         err = log_file_write(out, sector, sizeof(sector), 0);
     }
@@ -107,22 +93,15 @@ enum err log_segment_create(struct log *log)
 
 /* ---- open and close ---- */
 
-/* Returns NULL if there is no memory. */
 static struct log *log_new(const struct log_options *options)
 {
-    struct log *log = malloc(sizeof(*log));
-    char *dir = strdup(options->dir);
+    struct log *log = xmalloc(sizeof(*log));
+    char *dir = xstrdup(options->dir);
 
-    if (log == NULL || dir == NULL) {
-        free(log);
-        free(dir);
-        return NULL;
-    }
     *log = (struct log){
         .disk = {.io = options->io, .dir = dir},
         .dir = dir,
         .segment_bytes = options->segment_bytes != 0 ? options->segment_bytes : LOG_SEGMENT_BYTES,
-        .group = {.max = LOG_GROUP_BYTES_MAX},
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .read_lock = PTHREAD_MUTEX_INITIALIZER,
     };
@@ -162,35 +141,30 @@ static void describe(const struct log *log, enum err err, struct buffer *error)
         return;
     }
     log_failure_text(failure, text);
-    (void)buffer_printf(error, "%s: %s", log->dir, failure->call != NULL ? text : err_text(err));
+    buffer_printf(error, "%s: %s", log->dir, failure->call != NULL ? text : err_text(err));
+}
+
+/* Reads the files of the log, and repairs them if necessary. */
+static enum err open_files(struct log *log, const struct log_options *options,
+                           struct log_state *state, struct buffer *error)
+{
+    bool is_low = false;
+
+    TRY(log_space_open(log));
+    TRY(log_vote_open(log, state));
+    TRY(log_end_open(log));
+    TRY(log_recover(log, options, state, error));
+    TRY(log_end_compare(log, state));
+    return log_check_space(log, &is_low);
 }
 
 enum err log_open(const struct log_options *options, struct log **out, struct log_state *state,
                   struct buffer *error)
 {
     struct log *log = log_new(options);
-    bool is_low = false;
 
     *state = (struct log_state){0};
-    if (log == NULL) {
-        return ERR_MEMORY;
-    }
-    enum err err = log_space_open(log);
-    if (err == ERR_OK) {
-        err = log_vote_open(log, state);
-    }
-    if (err == ERR_OK) {
-        err = log_end_open(log);
-    }
-    if (err == ERR_OK) {
-        err = log_recover(log, options, state, error);
-    }
-    if (err == ERR_OK) {
-        err = log_end_compare(log, state);
-    }
-    if (err == ERR_OK) {
-        err = log_check_space(log, &is_low);
-    }
+    enum err err = open_files(log, options, state, error);
     if (err != ERR_OK) {
         describe(log, err, error);
         log_close(log);
@@ -253,20 +227,18 @@ enum err log_write_group(struct log *log)
         return err;
     }
     CHECK(pthread_mutex_lock(&log->lock) == 0);
-    err = log_segment_add(tail, &group);
-    if (err == ERR_OK) {
-        log->last_index = log->last.index;
-    }
+    log_segment_add(tail, &group);
+    log->last_index = log->last.index;
     CHECK(pthread_mutex_unlock(&log->lock) == 0);
-    return err;
+    return ERR_OK;
 }
 
 /* Encodes the entries as the next group of the tail segment. */
-static enum err encode_entries(struct log *log, struct raft_entry *const *entries, size_t count)
+static void encode_entries(struct log *log, struct raft_entry *const *entries, size_t count)
 {
     const struct log_segment *tail = log_tail(log);
 
-    return log_group_encode(&log->group, entries, count, tail->end, tail->chain);
+    log_group_encode(&log->group, entries, count, tail->end, tail->chain);
 }
 
 /* True if a group of `len` bytes must go into a new segment. A tail segment without entries (new or fully truncated) is
@@ -282,20 +254,15 @@ static enum err append_group(struct log *log, struct raft_entry *const *entries,
 {
     const struct raft_entry *last = entries[count - 1];
     const struct log_position before = log->last;
-    enum err err = encode_entries(log, entries, count);
 
-    if (err == ERR_OK && is_full(log, log->group.len)) {
-        err = log_segment_create(log);
-        if (err == ERR_OK) {
-            /* Encode the group again, because its checksum covers its position, which has changed. */
-            err = encode_entries(log, entries, count);
-        }
-    }
-    if (err != ERR_OK) {
-        return err;
+    encode_entries(log, entries, count);
+    if (is_full(log, log->group.len)) {
+        TRY(log_segment_create(log));
+        /* Encode the group again, because its checksum covers its position, which has changed. */
+        encode_entries(log, entries, count);
     }
     log->last = (struct log_position){last->index, last->term, last->time_ns};
-    err = log_write_group(log);
+    enum err err = log_write_group(log);
     if (err == ERR_NO_SPACE) {
         log->last = before;
     }

@@ -226,9 +226,8 @@ struct log_saved {
 enum err log_thread_start(struct log *log, void (*wake)(void *arg), void *arg,
                           struct log_thread **out);
 
-/* Submits work to the log thread. Call from the loop. Waiting submissions are merged into one group with one fdatasync.
- * Can fail with ERR_MEMORY. */
-enum err log_thread_submit(struct log_thread *thread, const struct log_save *save);
+/* Submits work to the log thread. Call from the loop. Waiting submissions are merged into one group with one fdatasync. */
+void log_thread_submit(struct log_thread *thread, const struct log_save *save);
 
 /* Call from the loop. Makes the log thread run log_compact between two groups. If several requests are pending, the
  * highest index is used. */

@@ -69,9 +69,9 @@ static enum err truncate_after(struct log *log, const struct log_position *befor
 static enum err write_truncation(struct log *log)
 {
     const struct log_segment *tail = log_tail(log);
-    enum err err = log_group_encode_truncation(&log->group, &log->last, tail->end, tail->chain);
 
-    return err == ERR_OK ? log_write_group(log) : err;
+    log_group_encode_truncation(&log->group, &log->last, tail->end, tail->chain);
+    return log_write_group(log);
 }
 
 /* Does all steps of a truncation except the last, which is to write the truncation group. If this fails with

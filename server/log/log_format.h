@@ -105,11 +105,11 @@ bool log_header_decode(const uint8_t sector[static LOG_SECTOR_BYTES], struct log
 /* How many of the entries fit one group; at least one. */
 size_t log_group_fit(struct raft_entry *const *entries, size_t count);
 
-/* Replaces the content of the buffer with one group, ready to be written at `offset`. Can fail with ERR_MEMORY. */
-enum err log_group_encode(struct buffer *out, struct raft_entry *const *entries, size_t count,
-                          uint64_t offset, uint64_t chain);
-enum err log_group_encode_truncation(struct buffer *out, const struct log_position *before,
-                                     uint64_t offset, uint64_t chain);
+/* Replaces the content of the buffer with one group, ready to be written at `offset`. */
+void log_group_encode(struct buffer *out, struct raft_entry *const *entries, size_t count,
+                      uint64_t offset, uint64_t chain);
+void log_group_encode_truncation(struct buffer *out, const struct log_position *before,
+                                 uint64_t offset, uint64_t chain);
 
 /* Decodes a group header from one sector. False if no group can begin here. */
 bool log_group_peek(const uint8_t sector[static LOG_SECTOR_BYTES], uint64_t offset, uint64_t end,
@@ -155,8 +155,8 @@ struct log_extent {
     uint64_t index_end; /* one past the last index of the extent */
 };
 
-/* Adds the group that begins at segment->end to the segment's index. On ERR_MEMORY nothing is changed. */
-enum err log_segment_add(struct log_segment *segment, const struct log_group *group);
+/* Adds the group that begins at segment->end to the segment's index. */
+void log_segment_add(struct log_segment *segment, const struct log_group *group);
 void log_segment_find(const struct log_segment *segment, uint64_t index, struct log_extent *out);
 
 /* ---- torn groups (log_torn.c) ---- */

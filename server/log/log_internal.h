@@ -133,8 +133,6 @@ struct log {
 /* Returns the last segment. Writing thread only. */
 struct log_segment *log_tail(struct log *log);
 
-/* Makes room for one more segment, so that log_segments_add cannot fail. */
-enum err log_segments_reserve(struct log *log);
 /* Appends an empty segment to the table. */
 void log_segments_add(struct log *log, const struct log_header *header);
 

@@ -71,13 +71,7 @@ enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, 
         len > bytes->len - (size_t)(offset - window->offset)) {
         size_t wanted = (size_t)MIN(MAX(len, WINDOW_BYTES), end - offset);
         buffer_clear(bytes);
-        if (buffer_reserve(bytes, wanted) == NULL) {
-            return ERR_MEMORY;
-        }
-        enum err err = read_sectors(&window->file, bytes->data, wanted, offset);
-        if (err != ERR_OK) {
-            return err;
-        }
+        TRY(read_sectors(&window->file, buffer_reserve(bytes, wanted), wanted, offset));
         bytes->len = wanted;
         window->offset = offset;
     }
@@ -121,21 +115,18 @@ struct walk {
     struct log_position position;
 };
 
-static enum err take_entry(struct walk *walk, const struct log_entry_view *view)
+static void take_entry(struct walk *walk, const struct log_entry_view *view)
 {
     if (walk->only_verifies) {
         walk->index++;
-        return ERR_OK;
+        return;
     }
     if (walk->entries == NULL || (walk->count > 0 && view->len > walk->bytes_left)) {
         walk->position = view->at;
         walk->is_done = true;
-        return ERR_OK;
+        return;
     }
     struct raft_entry *entry = raft_entry_new(view->type, view->data, view->len);
-    if (entry == NULL) {
-        return ERR_MEMORY;
-    }
     entry->index = view->at.index;
     entry->term = view->at.term;
     entry->time_ns = view->at.time_ns;
@@ -143,7 +134,6 @@ static enum err take_entry(struct walk *walk, const struct log_entry_view *view)
     walk->bytes_left -= MIN(view->len, walk->bytes_left);
     walk->is_done = walk->count == walk->count_max;
     walk->index++;
-    return ERR_OK;
 }
 
 /* Reads the entries of one group, from walk->index up to but not including index_end. */
@@ -161,8 +151,8 @@ static enum err walk_group(struct walk *walk, const uint8_t *bytes, const struct
             entry.at.index != group->first_index + i) {
             return ERR_CORRUPT;
         }
-        if (entry.at.index >= walk->index && take_entry(walk, &entry) != ERR_OK) {
-            return ERR_MEMORY;
+        if (entry.at.index >= walk->index) {
+            take_entry(walk, &entry);
         }
     }
     return ERR_OK;

@@ -47,14 +47,14 @@ static enum err corrupt(struct recovery *recovery, uint64_t offset, const char *
     const struct log *log = recovery->log;
 
     if (recovery->error != NULL) {
-        (void)buffer_printf(
-            recovery->error,
-            "%s/%s: %s at offset %" PRIu64 " (found %" PRIu64 ", expected %" PRIu64
-            "): the log is damaged after entry %" PRIu64
-            "; move the data directory away and start again, and the other replicas "
-            "rebuild this one; if there is no other replica, restore a copy of the "
-            "directory, or accept the loss with --recover-alone",
-            log->dir, log->window.file.name.text, what, offset, found, expected, log->last.index);
+        buffer_printf(recovery->error,
+                      "%s/%s: %s at offset %" PRIu64 " (found %" PRIu64 ", expected %" PRIu64
+                      "): the log is damaged after entry %" PRIu64
+                      "; move the data directory away and start again, and the other replicas "
+                      "rebuild this one; if there is no other replica, restore a copy of the "
+                      "directory, or accept the loss with --recover-alone",
+                      log->dir, log->window.file.name.text, what, offset, found, expected,
+                      log->last.index);
     }
     return ERR_CORRUPT;
 }
@@ -193,9 +193,13 @@ static enum err take_group(struct recovery *recovery, const struct log_group *gr
         return corrupt(recovery, tail->end, "a group of entries with the wrong chain value",
                        group->chain, tail->chain);
     }
-    enum err err = group->kind == LOG_GROUP_ENTRIES ? take_entries(recovery, group, bytes)
-                                                    : take_truncation(recovery, group, bytes);
-    return err == ERR_OK ? log_segment_add(tail, group) : err;
+    if (group->kind == LOG_GROUP_ENTRIES) {
+        TRY(take_entries(recovery, group, bytes));
+    } else {
+        TRY(take_truncation(recovery, group, bytes));
+    }
+    log_segment_add(tail, group);
+    return ERR_OK;
 }
 
 /* True if `rest` is one group whose last entry the file `end` names. The replica then knows what it has lost. */
@@ -322,11 +326,8 @@ static enum err take_header(struct recovery *recovery, const struct log_header *
         return corrupt(recovery, 0, "a different term before the first index", before->term,
                        log->last.term);
     }
-    enum err err = log_segments_reserve(log);
-    if (err == ERR_OK) {
-        log_segments_add(log, header);
-    }
-    return err;
+    log_segments_add(log, header);
+    return ERR_OK;
 }
 
 static enum err recover_segment(struct recovery *recovery, uint64_t first_index)
@@ -430,19 +431,15 @@ struct listed {
     bool has_bad_header; /* its generation is unknown */
 };
 
-struct listing {
-    ARRAY(struct listed) segments;
-    bool no_memory;
-};
+NAMED_ARRAY(listing, struct listed);
 
 static void note_segment(void *arg, const char *name)
 {
     struct listing *listing = arg;
     struct listed segment = {0};
 
-    if (log_segment_parse_name(name, &segment.first_index) &&
-        ARRAY_APPEND(&listing->segments, segment) != ERR_OK) {
-        listing->no_memory = true;
+    if (log_segment_parse_name(name, &segment.first_index)) {
+        ARRAY_APPEND(listing, segment);
     }
 }
 
@@ -524,12 +521,9 @@ enum err log_recover(struct log *log, const struct log_options *options, struct 
                                 .salvage = options->salvage};
     struct listing listing = {0};
     enum err err = log_disk_list(&log->disk, note_segment, &listing);
-    size_t count = listing.segments.count;
 
-    if (err == ERR_OK && listing.no_memory) {
-        err = ERR_MEMORY;
-    } else if (err == ERR_OK && count > 0) {
-        err = recover_segments(&recovery, listing.segments.items, count);
+    if (err == ERR_OK && listing.count > 0) {
+        err = recover_segments(&recovery, listing.items, listing.count);
     } else if (err == ERR_OK) {
         do {
             err = log_segment_create(log);
@@ -538,7 +532,7 @@ enum err log_recover(struct log *log, const struct log_options *options, struct 
     state->torn_bytes = recovery.torn_bytes;
     state->is_salvaged = options->salvage != NULL;
     state->gave_up = recovery.gave_up;
-    ARRAY_DONE(&listing.segments);
+    ARRAY_DONE(&listing);
     return err;
 }
 

@@ -133,15 +133,12 @@ static void put_entry_head(uint8_t *to, const struct log_position *at, uint32_t 
 }
 
 /* Sizes the buffer for the group and writes the group header. */
-static enum err group_begin(struct buffer *out, const struct log_group *group, uint64_t offset)
+static void group_begin(struct buffer *out, const struct log_group *group, uint64_t offset)
 {
     CHECK(offset % LOG_SECTOR_BYTES == 0 && group->bytes % LOG_SECTOR_BYTES == 0);
     CHECK_OP(group->bytes, <=, LOG_GROUP_BYTES_MAX);
     buffer_clear(out);
     uint8_t *bytes = buffer_reserve(out, group->bytes);
-    if (bytes == NULL) {
-        return ERR_MEMORY;
-    }
     out->len = group->bytes;
     /* Zero the checksum field, because log_trailer_put reads it before the real checksum is set. */
     put_be64(bytes, 0);
@@ -152,7 +149,6 @@ static enum err group_begin(struct buffer *out, const struct log_group *group, u
     put_be64(bytes + 24, group->first_index);
     put_be64(bytes + 32, offset);
     put_be64(bytes + 40, group->chain);
-    return ERR_OK;
 }
 
 static void group_end(struct buffer *out, size_t used, uint64_t offset)
@@ -162,8 +158,8 @@ static void group_end(struct buffer *out, size_t used, uint64_t offset)
     put_be64(out->data, checksum_of(out->data, out->len));
 }
 
-enum err log_group_encode(struct buffer *out, struct raft_entry *const *entries, size_t count,
-                          uint64_t offset, uint64_t chain)
+void log_group_encode(struct buffer *out, struct raft_entry *const *entries, size_t count,
+                      uint64_t offset, uint64_t chain)
 {
     struct log_group group = {.kind = LOG_GROUP_ENTRIES,
                               .count = (uint32_t)count,
@@ -175,10 +171,7 @@ enum err log_group_encode(struct buffer *out, struct raft_entry *const *entries,
         used += LOG_ENTRY_HEADER_BYTES + entries[i]->len;
     }
     group.bytes = (uint32_t)roundup(used, LOG_SECTOR_BYTES);
-    enum err err = group_begin(out, &group, offset);
-    if (err != ERR_OK) {
-        return err;
-    }
+    group_begin(out, &group, offset);
     used = LOG_GROUP_HEADER_BYTES;
     for (size_t i = 0; i < count; i++) {
         const struct raft_entry *entry = entries[i];
@@ -189,24 +182,19 @@ enum err log_group_encode(struct buffer *out, struct raft_entry *const *entries,
         used += entry->len;
     }
     group_end(out, used, offset);
-    return ERR_OK;
 }
 
-enum err log_group_encode_truncation(struct buffer *out, const struct log_position *before,
-                                     uint64_t offset, uint64_t chain)
+void log_group_encode_truncation(struct buffer *out, const struct log_position *before,
+                                 uint64_t offset, uint64_t chain)
 {
     struct log_group group = {.kind = LOG_GROUP_TRUNCATION,
                               .bytes = LOG_SECTOR_BYTES,
                               .first_index = before->index + 1,
                               .chain = chain};
-    enum err err = group_begin(out, &group, offset);
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    group_begin(out, &group, offset);
     put_entry_head(out->data + LOG_GROUP_HEADER_BYTES, before, 0, 0);
     group_end(out, LOG_GROUP_HEADER_BYTES + LOG_ENTRY_HEADER_BYTES, offset);
-    return ERR_OK;
 }
 
 bool log_group_peek(const uint8_t sector[static LOG_SECTOR_BYTES], uint64_t offset, uint64_t end,
@@ -265,12 +253,6 @@ bool log_entry_next(const uint8_t *bytes, const struct log_group *group, size_t 
 
 /* ---- the index ---- */
 
-/* Makes room for one more mark. */
-static enum err reserve_mark(struct log_segment *segment)
-{
-    return ARRAY_GROW(segment->marks, segment->mark_capacity, segment->mark_count + 1);
-}
-
 static void mark(struct log_segment *segment, uint64_t index, uint64_t offset)
 {
     CHECK(segment->mark_count < segment->mark_capacity);
@@ -279,15 +261,13 @@ static void mark(struct log_segment *segment, uint64_t index, uint64_t offset)
     segment->mark_count++;
 }
 
-enum err log_segment_add(struct log_segment *segment, const struct log_group *group)
+void log_segment_add(struct log_segment *segment, const struct log_group *group)
 {
     uint64_t offset = segment->end;
     size_t count = segment->mark_count;
 
     CHECK_OP(group->first_index, >=, segment->first_index);
-    if (reserve_mark(segment) != ERR_OK) {
-        return ERR_MEMORY;
-    }
+    ARRAY_GROW(segment->marks, segment->mark_capacity, count + 1);
     segment->end += group->bytes;
     segment->chain = group->checksum;
     if (group->kind == LOG_GROUP_TRUNCATION) {
@@ -299,7 +279,6 @@ enum err log_segment_add(struct log_segment *segment, const struct log_group *gr
     } else if (count == 0 || offset - segment->marks[count - 1].offset >= MARK_BYTES) {
         mark(segment, group->first_index, offset);
     }
-    return ERR_OK;
 }
 
 void log_segment_find(const struct log_segment *segment, uint64_t index, struct log_extent *out)

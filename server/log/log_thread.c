@@ -171,10 +171,7 @@ static void gather(struct log_thread *thread, struct batch *batch)
 
     buffer_clear(&thread->entries);
     for (struct job *job = STAILQ_FIRST(&batch->jobs); job != NULL; job = STAILQ_NEXT(job, link)) {
-        size_t bytes = job->save.entry_count * pointer_bytes;
-        if (buffer_append(&thread->entries, job->entries, bytes) != ERR_OK) {
-            give_up(thread, &batch->save, "gathering entries", ERR_MEMORY);
-        }
+        buffer_append(&thread->entries, job->entries, job->save.entry_count * pointer_bytes);
     }
     CHECK_OP(thread->entries.len / pointer_bytes, ==, batch->save.entry_count);
     batch->save.entries = (void *)thread->entries.data;
@@ -444,11 +441,8 @@ static void thread_free(struct log_thread *thread)
 enum err log_thread_start(struct log *log, void (*wake)(void *arg), void *arg,
                           struct log_thread **out)
 {
-    struct log_thread *thread = malloc(sizeof(*thread));
+    struct log_thread *thread = xmalloc(sizeof(*thread));
 
-    if (thread == NULL) {
-        return ERR_MEMORY;
-    }
     *thread = (struct log_thread){
         .log = log,
         .wake = wake,
@@ -467,14 +461,11 @@ enum err log_thread_start(struct log *log, void (*wake)(void *arg), void *arg,
     return ERR_OK;
 }
 
-enum err log_thread_submit(struct log_thread *thread, const struct log_save *save)
+void log_thread_submit(struct log_thread *thread, const struct log_save *save)
 {
     size_t bytes = sizeof(struct job) + save->entry_count * sizeof(struct raft_entry *);
-    struct job *job = malloc(bytes);
+    struct job *job = xmalloc(bytes);
 
-    if (job == NULL) {
-        return ERR_MEMORY;
-    }
     *job = (struct job){.save = *save};
     for (size_t i = 0; i < save->entry_count; i++) {
         job->entries[i] = raft_entry_ref(save->entries[i]);
@@ -486,7 +477,6 @@ enum err log_thread_submit(struct log_thread *thread, const struct log_save *sav
     STAILQ_INSERT_TAIL(&thread->waiting, job, link);
     CHECK(pthread_cond_signal(&thread->has_work) == 0);
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
-    return ERR_OK;
 }
 
 void log_thread_compact(struct log_thread *thread, uint64_t index)

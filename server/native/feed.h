@@ -14,7 +14,6 @@ struct client;
 struct feeds;
 struct replica;
 
-/* Returns NULL if out of memory. */
 struct feeds *feeds_new(void);
 void feeds_free(struct feeds *feeds); /* accepts NULL; all clients must be closed */
 /* Starts a stream. Fails with ERR_MALFORMED if the stream's number is in use. Other errors are sent to the client. */

@@ -54,7 +54,7 @@ RB_GENERATE_INTERNAL(promise_tree, promise, in_node, compare, __attribute__((unu
 
 struct promises *promises_new(void)
 {
-    return calloc(1, sizeof(struct promises));
+    return xcalloc(1, sizeof(struct promises));
 }
 
 void promises_free(struct promises *promises)
@@ -70,19 +70,12 @@ static struct promised *promised_find(const struct promises *promises, uint64_t 
     return node;
 }
 
-/* Adds a node that has no promises yet to the table. Returns NULL if out of memory. */
+/* Adds a node that has no promises yet to the table. */
 static struct promised *promised_add(struct promises *promises, uint64_t ino)
 {
-    struct promised *node = calloc(1, sizeof *node);
-    if (node == NULL) {
-        return NULL;
-    }
+    struct promised *node = xcalloc(1, sizeof *node);
     node->ino = ino;
     HASH_ADD(hh, promises->nodes, ino, sizeof node->ino, node);
-    if (node->hh.tbl == NULL) {
-        free(node);
-        return NULL;
-    }
     return node;
 }
 
@@ -109,10 +102,11 @@ static void promise_free(struct promises *promises, struct promise *promise)
     free(promise);
 }
 
-enum err promise_grant(struct promises *promises, struct recipient *recipient, uint64_t ino,
-                       uint64_t grant, uint64_t *out_revoked)
+uint64_t promise_grant(struct promises *promises, struct recipient *recipient, uint64_t ino,
+                       uint64_t grant)
 {
-    *out_revoked = UINT64_MAX;
+    uint64_t revoked = UINT64_MAX;
+
     if (recipient->number == 0) {
         recipient->number = ++promises->last_recipient;
         TAILQ_INIT(&recipient->by_age);
@@ -125,25 +119,24 @@ enum err promise_grant(struct promises *promises, struct recipient *recipient, u
         promise->grant = grant;
         TAILQ_REMOVE(&recipient->by_age, promise, by_age);
         TAILQ_INSERT_TAIL(&recipient->by_age, promise, by_age);
-        return ERR_OK;
+        return revoked;
     }
     if (recipient->count >= PROMISES_PER_SESSION_MAX) {
-        *out_revoked = TAILQ_FIRST(&recipient->by_age)->node->ino;
+        revoked = TAILQ_FIRST(&recipient->by_age)->node->ino;
         promise_free(promises, TAILQ_FIRST(&recipient->by_age));
         node = promised_find(promises, ino);
     }
 
-    promise = malloc(sizeof *promise);
-    if (promise == NULL || (node == NULL && (node = promised_add(promises, ino)) == NULL)) {
-        free(promise);
-        return ERR_MEMORY;
+    if (node == NULL) {
+        node = promised_add(promises, ino);
     }
+    promise = xmalloc(sizeof *promise);
     *promise = (struct promise){.node = node, .recipient = recipient, .grant = grant};
     RB_INSERT(promise_tree, &node->promises, promise);
     TAILQ_INSERT_TAIL(&recipient->by_age, promise, by_age);
     recipient->count++;
     promises->count++;
-    return ERR_OK;
+    return revoked;
 }
 
 void promise_forget(struct promises *promises, struct recipient *recipient, uint64_t ino,

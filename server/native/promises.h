@@ -27,15 +27,14 @@ struct recipient {
     void *owner;
 };
 
-struct promises *promises_new(void); /* Returns NULL if out of memory. */
+struct promises *promises_new(void);
 void promises_free(struct promises *promises);
 
 /* Grants `recipient` a promise on `ino` with the grant number `grant`. Grant numbers must not decrease. If the recipient
- * already has PROMISES_PER_SESSION_MAX promises, its oldest promise is dropped. *out_revoked is then the node of the
- * dropped promise, and the caller must notify the client. Otherwise *out_revoked is UINT64_MAX. Fails with ERR_MEMORY,
- * and then grants nothing. */
-enum err promise_grant(struct promises *promises, struct recipient *recipient, uint64_t ino,
-                       uint64_t grant, uint64_t *out_revoked);
+ * already has PROMISES_PER_SESSION_MAX promises, its oldest promise is dropped. The result is then the node of the
+ * dropped promise, and the caller must notify the client. Otherwise the result is UINT64_MAX. */
+uint64_t promise_grant(struct promises *promises, struct recipient *recipient, uint64_t ino,
+                       uint64_t grant);
 
 /* Drops a promise, unless it was granted again with a number higher than `grant`. */
 void promise_forget(struct promises *promises, struct recipient *recipient, uint64_t ino,

@@ -85,10 +85,7 @@ struct page {
 
 static uint8_t *copy(struct page *page, const uint8_t *bytes, size_t len)
 {
-    uint8_t *room = arena_alloc(&page->memory, len);
-
-    CHECK(room != NULL);
-    return memcpy(room, bytes, len);
+    return memcpy(arena_alloc(&page->memory, len), bytes, len);
 }
 
 static ProtobufCBinaryData absolute(struct page *page, struct node_name below)

@@ -33,7 +33,7 @@ struct recent_data {
 
 struct recent_data *recent_data_new(void)
 {
-    return calloc(1, sizeof(struct recent_data));
+    return xcalloc(1, sizeof(struct recent_data));
 }
 
 static void version_free(struct version *version)
@@ -83,18 +83,13 @@ void recent_data_keep(struct recent_data *recent, struct tree *tree, const struc
         recent_data_find(recent, attr->ino, attr->mzxid, &known) != NULL) {
         return;
     }
-    struct version *version = malloc(sizeof *version);
-    if (version == NULL) {
-        return;
-    }
+    struct version *version = xmalloc(sizeof *version);
     *version = (struct version){.key = {attr->ino, attr->mzxid}, .kept_ms = now_ms, .attr = *attr};
-    if (read_version(tree, version)) {
-        HASH_ADD(hh, recent->versions, key, sizeof version->key, version);
-    }
-    if (version->hh.tbl == NULL) {
+    if (!read_version(tree, version)) {
         version_free(version);
         return;
     }
+    HASH_ADD(hh, recent->versions, key, sizeof version->key, version);
     recent->bytes += attr->data_bytes;
     while (recent->versions != NULL && recent->bytes > RECENT_DATA_BYTES_MAX) {
         drop_oldest(recent);

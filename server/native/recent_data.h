@@ -11,7 +11,7 @@
 
 struct recent_data;
 
-struct recent_data *recent_data_new(void);         /* Returns NULL if out of memory. */
+struct recent_data *recent_data_new(void);
 void recent_data_free(struct recent_data *recent); /* accepts NULL */
 
 /* Keeps the data that a node has after a change. Does nothing if the data has another size, has changed again, or would

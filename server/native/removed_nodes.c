@@ -95,15 +95,11 @@ static void entry_free(struct removed_nodes *removed, struct removed_node *entry
     free(entry);
 }
 
-/* Returns false if memory runs out. */
-static bool entry_add(struct removed_nodes *removed, struct key key, const struct node_attr *attr,
+static void entry_add(struct removed_nodes *removed, struct key key, const struct node_attr *attr,
                       const uint8_t *inline_data)
 {
     size_t len = inline_data != NULL ? (size_t)attr->data_bytes : 0;
-    struct removed_node *entry = malloc(sizeof *entry + len);
-    if (entry == NULL) {
-        return false;
-    }
+    struct removed_node *entry = xmalloc(sizeof *entry + len);
     *entry = (struct removed_node){.key = key,
                                    .id = node_data_id(attr),
                                    .used_ms = removed->now_ms,
@@ -113,20 +109,10 @@ static bool entry_add(struct removed_nodes *removed, struct key key, const struc
         memcpy(entry->data, inline_data, len);
     }
     HASH_ADD(by_key, removed->by_key, key, sizeof entry->key, entry);
-    if (entry->by_key.tbl == NULL) {
-        free(entry);
-        return false;
-    }
     HASH_ADD(by_id, removed->by_id, id, sizeof entry->id, entry);
-    if (entry->by_id.tbl == NULL) {
-        HASH_DELETE(by_key, removed->by_key, entry);
-        free(entry);
-        return false;
-    }
     struct list *list = list_of(removed, entry);
     DL_APPEND(list->first, entry);
     list->bytes += bytes_of(entry);
-    return true;
 }
 
 /* The node or its data can be in the table already, if an earlier transaction gave it up and then failed. Discards such
@@ -144,27 +130,29 @@ static bool take(void *context, const struct node_attr *attr, const uint8_t *sma
 {
     struct removed_nodes *removed = context;
     forget_rolled_back(removed, attr);
-    return (is_large(attr) || promise_exists(removed->promises, attr->ino)) &&
-           entry_add(removed, (struct key){.ino = attr->ino}, attr, small_data);
+    if (!is_large(attr) && !promise_exists(removed->promises, attr->ino)) {
+        return false;
+    }
+    entry_add(removed, (struct key){.ino = attr->ino}, attr, small_data);
+    return true;
 }
 
 static bool take_replaced(void *context, const struct node_attr *attr)
 {
     struct removed_nodes *removed = context;
     forget_rolled_back(removed, attr);
-    return entry_add(removed, (struct key){.ino = attr->ino, .mzxid = attr->mzxid}, attr, NULL);
+    entry_add(removed, (struct key){.ino = attr->ino, .mzxid = attr->mzxid}, attr, NULL);
+    return true;
 }
 
 struct removed_nodes *removed_nodes_new(struct tree *tree, const struct promises *promises)
 {
-    struct removed_nodes *removed = calloc(1, sizeof *removed);
-    if (removed != NULL) {
-        const struct tree_removal_hook hook = {
-            .context = removed, .take = take, .take_replaced = take_replaced};
-        removed->tree = tree;
-        removed->promises = promises;
-        tree_set_removal_hook(tree, &hook);
-    }
+    struct removed_nodes *removed = xcalloc(1, sizeof *removed);
+    const struct tree_removal_hook hook = {
+        .context = removed, .take = take, .take_replaced = take_replaced};
+    removed->tree = tree;
+    removed->promises = promises;
+    tree_set_removal_hook(tree, &hook);
     return removed;
 }
 
@@ -198,8 +186,11 @@ enum err removed_nodes_read(struct removed_nodes *removed, const struct node_att
         DL_DELETE(removed->large.first, entry);
         DL_APPEND(removed->large.first, entry);
     }
-    return entry->is_inline ? buffer_append(out, entry->data + offset, len)
-                            : tree_removed_read(removed->tree, &entry->attr, offset, len, out);
+    if (!entry->is_inline) {
+        return tree_removed_read(removed->tree, &entry->attr, offset, len, out);
+    }
+    buffer_append(out, entry->data + offset, len);
+    return ERR_OK;
 }
 
 /* Drops the entries that have expired, and the oldest entries beyond bytes_max that are at least ms_min old. */

@@ -18,7 +18,7 @@
 struct removed_nodes;
 
 /* Creates the table and registers it with the tree, which then hands over removed nodes and replaced data. Both
- * arguments must outlive the result. Returns NULL if out of memory. */
+ * arguments must outlive the result. */
 struct removed_nodes *removed_nodes_new(struct tree *tree, const struct promises *promises);
 void removed_nodes_free(struct removed_nodes *removed);
 
@@ -27,7 +27,7 @@ void removed_nodes_free(struct removed_nodes *removed);
 const struct node_attr *removed_nodes_find(const struct removed_nodes *removed, uint64_t ino,
                                            uint64_t mzxid);
 /* Appends data[offset, offset + len) of a result of removed_nodes_find. The range must be within the data. Data of
- * several chunks is kept longer with each read. Fails with ERR_MEMORY. */
+ * several chunks is kept longer with each read. Fails like tree_removed_read. */
 enum err removed_nodes_read(struct removed_nodes *removed, const struct node_attr *attr,
                             uint64_t offset, size_t len, struct buffer *out);
 

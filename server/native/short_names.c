@@ -23,7 +23,6 @@ struct texts {
     size_t name_max;
     bool has_long;
     SLIST_HEAD(, text) made;
-    enum err err;
 };
 
 typedef void text_fn(struct texts *texts, ProtobufCBinaryData *text);
@@ -85,11 +84,7 @@ static void shorten(struct texts *texts, ProtobufCBinaryData *text)
     if (!texts->has_long) {
         return;
     }
-    made = malloc(sizeof *made + text->len); /* the text only gets shorter */
-    if (made == NULL) {
-        texts->err = ERR_MEMORY;
-        return;
-    }
+    made = xmalloc(sizeof *made + text->len); /* the text only gets shorter */
     made->len = 0;
     SLIST_INSERT_HEAD(&texts->made, made, link);
     for (size_t at = 0; at < text->len;) {
@@ -133,8 +128,5 @@ void short_names_send(struct replica *replica, struct client *client, const Wire
         struct text *text = SLIST_FIRST(&texts.made);
         SLIST_REMOVE_HEAD(&texts.made, link);
         free(text);
-    }
-    if (texts.err != ERR_OK) { /* Out of memory: a name was sent without being shortened. */
-        client_end(replica, client, "out of memory for names");
     }
 }

@@ -27,7 +27,7 @@ struct subtree_sum {
     uint64_t bytes;
 };
 
-struct subtrees *subtrees_new(void);           /* Returns NULL if out of memory. */
+struct subtrees *subtrees_new(void);
 void subtrees_free(struct subtrees *subtrees); /* accepts NULL */
 
 /* Computes the sums of a directory and of all directories below it. Their changes are followed from then on. Fails with

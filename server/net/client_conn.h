@@ -16,7 +16,7 @@
 
 struct client_conns;
 
-/* The pointer arguments must outlive the result. Returns NULL if out of memory. */
+/* The pointer arguments must outlive the result. */
 struct client_conns *client_conns_new(struct stream_hub *hub, struct replica *replica,
                                       enum plain_clients plain,
                                       const struct tls_certificates *certificates);

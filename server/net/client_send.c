@@ -34,7 +34,8 @@ static void send_at_once(struct client_conn *conn, const uint8_t *bytes, size_t 
     struct buffer *out = stream_send_begin(conn->stream);
 
     if (out != NULL) {
-        stream_send_end(conn->stream, buffer_append(out, bytes, len));
+        buffer_append(out, bytes, len);
+        stream_send_end(conn->stream, ERR_OK);
     }
 }
 
@@ -52,9 +53,12 @@ static void send_in_order(struct client_conn *conn, const struct outgoing *messa
     } else if (stream_send_begin(conn->stream) != NULL) {
         conn->has_used_outbox = true;
         conn->conns->queued_bytes += message->len - message->body_len;
-        stream_send_end(conn->stream, outbox->own_bytes > SEND_QUEUE_BYTES_MAX
-                                          ? ERR_LIMIT
-                                          : outbox_add(outbox, message));
+        if (outbox->own_bytes > SEND_QUEUE_BYTES_MAX) {
+            stream_send_end(conn->stream, ERR_LIMIT);
+            return;
+        }
+        outbox_add(outbox, message);
+        stream_send_end(conn->stream, ERR_OK);
     }
 }
 

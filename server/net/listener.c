@@ -131,15 +131,16 @@ enum err listener_start(struct listener *listener, void (*ready)(void *arg, int 
 
 /* ---- opening ---- */
 
-/* Takes ownership of a listening descriptor; `path` is "" for TCP. */
-static enum err listener_new(uv_loop_t *loop, int fd, const char *path, struct listener **out)
+/* Takes ownership of a listening descriptor; `path` is "" for TCP. Returns 0 or an errno value. */
+static int listener_new(uv_loop_t *loop, int fd, const char *path, struct listener **out)
 {
-    struct listener *listener = calloc(1, sizeof(*listener));
+    struct listener *listener = xcalloc(1, sizeof(*listener));
+    int status = uv_poll_init(loop, &listener->poll, fd);
 
-    if (listener == NULL || uv_poll_init(loop, &listener->poll, fd) != 0) {
+    if (status != 0) {
         free(listener);
         (void)close(fd);
-        return ERR_MEMORY;
+        return -status;
     }
     (void)uv_timer_init(loop, &listener->pause); /* cannot fail */
     listener->fd = fd;
@@ -148,12 +149,12 @@ static enum err listener_new(uv_loop_t *loop, int fd, const char *path, struct l
     listener->pause.data = listener;
     (void)snprintf(listener->path, sizeof(listener->path), "%s", path);
     *out = listener;
-    return ERR_OK;
+    return 0;
 }
 
 static enum err failed(struct buffer *error, const char *what, int errno_value)
 {
-    (void)buffer_printf(error, "cannot listen on %s: %s", what, strerror(errno_value));
+    buffer_printf(error, "cannot listen on %s: %s", what, strerror(errno_value));
     return errno_value == EADDRINUSE ? ERR_BUSY : err_from_errno(errno_value);
 }
 
@@ -206,7 +207,7 @@ static enum err open_tcp(const char *host, uint16_t port, char what[WHAT_BYTES],
     (void)snprintf(what, WHAT_BYTES, "%s:%u", host, (unsigned)port);
     int status = getaddrinfo(host_to_bind(host), port_text, &hints, &list);
     if (status != 0) {
-        (void)buffer_printf(error, "cannot listen on %s: %s", what, gai_strerror(status));
+        buffer_printf(error, "cannot listen on %s: %s", what, gai_strerror(status));
         return ERR_IO;
     }
     *out_fd = bind_tcp(list, strcmp(host, "*") == 0 && list->ai_family == AF_INET6);
@@ -231,13 +232,9 @@ enum err listener_open_tcp(uv_loop_t *loop, const char *host, uint16_t port, str
 {
     char what[WHAT_BYTES];
     int fd = -1;
-    enum err err = open_tcp(host, port, what, &fd, error);
-
-    if (err != ERR_OK) {
-        return err;
-    }
-    return listener_new(loop, fd, /* path */ "", out) == ERR_OK ? ERR_OK
-                                                                : failed(error, what, ENOMEM);
+    TRY(open_tcp(host, port, what, &fd, error));
+    int code = listener_new(loop, fd, /* path */ "", out);
+    return code == 0 ? ERR_OK : failed(error, what, code);
 }
 
 /* ---- unix ---- */
@@ -350,8 +347,8 @@ enum err listener_open_unix(uv_loop_t *loop, const char *path, struct listener *
     struct sockaddr_un address = {.sun_family = AF_UNIX};
 
     if (strlen(path) >= sizeof(address.sun_path)) {
-        (void)buffer_printf(error, "cannot listen on %s: longer than %zu bytes", path,
-                            sizeof(address.sun_path) - 1);
+        buffer_printf(error, "cannot listen on %s: longer than %zu bytes", path,
+                      sizeof(address.sun_path) - 1);
         return ERR_CONFIG;
     }
     (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
@@ -359,5 +356,6 @@ enum err listener_open_unix(uv_loop_t *loop, const char *path, struct listener *
     if (fd < 0) {
         return failed(error, path, errno);
     }
-    return listener_new(loop, fd, path, out) == ERR_OK ? ERR_OK : failed(error, path, ENOMEM);
+    int code = listener_new(loop, fd, path, out);
+    return code == 0 ? ERR_OK : failed(error, path, code);
 }

@@ -36,7 +36,7 @@ struct letter {
 
 /* ---- bodies ---- */
 
-/* Returns a reference to the body with these bytes, or NULL if there is no memory. */
+/* Returns a reference to the body with these bytes. */
 static struct body *body_ref(struct outboxes *all, const uint8_t *bytes, size_t len)
 {
     struct body *body = NULL;
@@ -48,17 +48,10 @@ static struct body *body_ref(struct outboxes *all, const uint8_t *bytes, size_t 
         body->references++;
         return body;
     }
-    body = malloc(sizeof *body + len);
-    if (body == NULL) {
-        return NULL;
-    }
+    body = xmalloc(sizeof *body + len);
     *body = (struct body){.references = 1, .len = len};
     memcpy(body->bytes, bytes, len);
     HASH_ADD_KEYPTR_BYHASHVALUE(hh, all->bodies, body->bytes, len, hash, body);
-    if (body->hh.tbl == NULL) {
-        free(body);
-        return NULL;
-    }
     all->body_bytes += len;
     return body;
 }
@@ -90,7 +83,7 @@ static void drop_first(struct outbox *outbox)
 }
 
 /* Appends the next `count` bytes of the letter. */
-static enum err copy_next(const struct letter *letter, size_t count, struct buffer *out)
+static void copy_next(const struct letter *letter, size_t count, struct buffer *out)
 {
     const struct {
         const uint8_t *bytes;
@@ -101,31 +94,24 @@ static enum err copy_next(const struct letter *letter, size_t count, struct buff
         {letter->own + letter->body_at, letter->own_len - letter->body_at},
     };
     size_t skip = letter->sent;
-    enum err err = ERR_OK;
 
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0] && err == ERR_OK; i++) {
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
         size_t from = MIN(skip, parts[i].len);
         size_t len = MIN(count, parts[i].len - from);
-        err = buffer_append(out, parts[i].bytes + from, len);
+        buffer_append(out, parts[i].bytes + from, len);
         skip -= from;
         count -= len;
     }
-    return err;
 }
 
 static enum err copy_as_piece(const struct letter *letter, size_t count, struct buffer *out)
 {
     Wire__Piece *piece = WIRE(Piece, piece, .is_last = letter->sent + count == letter->len);
     size_t start = 0;
-    enum err err = frame_begin(out, &start);
-
-    if (err == ERR_OK) {
-        err = wire_pack(&WIRE_TO_CLIENT(PIECE, .piece = piece)->base, out);
-    }
-    if (err == ERR_OK) {
-        err = copy_next(letter, count, out);
-    }
-    return err == ERR_OK ? frame_end(out, start, count) : err;
+    TRY(frame_begin(out, &start));
+    TRY(wire_pack(&WIRE_TO_CLIENT(PIECE, .piece = piece)->base, out));
+    copy_next(letter, count, out);
+    return frame_end(out, start, count);
 }
 
 /* ---- the outbox ---- */
@@ -143,22 +129,15 @@ void outbox_done(struct outbox *outbox)
     }
 }
 
-enum err outbox_add(struct outbox *outbox, const struct outgoing *message)
+void outbox_add(struct outbox *outbox, const struct outgoing *message)
 {
     const uint8_t *body = message->bytes + message->body_at;
     size_t own_len = message->len - message->body_len;
-    struct letter *letter = malloc(sizeof *letter + own_len);
+    struct letter *letter = xmalloc(sizeof *letter + own_len);
 
-    if (letter == NULL) {
-        return ERR_MEMORY;
-    }
     *letter = (struct letter){.body_at = message->body_at, .own_len = own_len, .len = message->len};
     if (message->body_len != 0) {
         letter->body = body_ref(outbox->all, body, message->body_len);
-        if (letter->body == NULL) {
-            free(letter);
-            return ERR_MEMORY;
-        }
         outbox->body_count++;
     }
     memcpy(letter->own, message->bytes, letter->body_at);
@@ -167,18 +146,17 @@ enum err outbox_add(struct outbox *outbox, const struct outgoing *message)
     outbox->unsent_bytes += letter->len;
     outbox->own_bytes += sizeof *letter + own_len;
     outbox->all->own_bytes += sizeof *letter + own_len;
-    return ERR_OK;
 }
 
 enum err outbox_take(struct outbox *outbox, bool in_pieces, struct buffer *out)
 {
     struct letter *letter = STAILQ_FIRST(&outbox->letters);
     size_t count = MIN(letter->len - letter->sent, SEND_PIECE_BYTES);
-    enum err err = in_pieces && letter->len > SEND_PIECE_BYTES ? copy_as_piece(letter, count, out)
-                                                               : copy_next(letter, count, out);
 
-    if (err != ERR_OK) {
-        return err;
+    if (in_pieces && letter->len > SEND_PIECE_BYTES) {
+        TRY(copy_as_piece(letter, count, out));
+    } else {
+        copy_next(letter, count, out);
     }
     letter->sent += count;
     outbox->unsent_bytes -= count;

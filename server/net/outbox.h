@@ -44,9 +44,9 @@ static inline bool outbox_is_empty(const struct outbox *outbox)
     return STAILQ_EMPTY(&outbox->letters);
 }
 
-/* Appends a copy of the message, which must not be empty. Fails with ERR_MEMORY. */
-enum err outbox_add(struct outbox *outbox, const struct outgoing *message);
+/* Appends a copy of the message, which must not be empty. */
+void outbox_add(struct outbox *outbox, const struct outgoing *message);
 
 /* Moves at most SEND_PIECE_BYTES of the first message to `out`. The outbox must not be empty. With `in_pieces`, a longer
- * message becomes Piece frames, so that `out` always ends with a whole frame. Fails with ERR_MEMORY. */
+ * message becomes Piece frames, so that `out` always ends with a whole frame. Fails like frame_end. */
 enum err outbox_take(struct outbox *outbox, bool in_pieces, struct buffer *out);

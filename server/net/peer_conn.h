@@ -36,7 +36,7 @@ struct bulk_events {
     void (*closed)(void *arg, struct peer_conn *conn);
 };
 
-/* The arguments must outlive the result. Returns NULL if out of memory. */
+/* The arguments must outlive the result. */
 struct peer_conns *peer_conns_new(struct stream_hub *hub, struct replica *replica,
                                   const struct handshake_self *self,
                                   const struct bulk_events *bulk);
@@ -58,7 +58,7 @@ void peer_conns_accept(void *arg, int fd);
 uint64_t peer_conns_iteration(struct peer_conns *conns, uint64_t now_ms);
 
 /* Opens a bulk connection to one of the replicas that we dial. bulk_events reports the outcome. Returns NULL if there
- * is no such replica or memory runs out. */
+ * is no such replica. */
 struct peer_conn *peer_conns_dial_bulk(struct peer_conns *conns, uint64_t replica);
 void peer_conn_close_bulk(struct peer_conn *conn);
 /* Sends a message and raw bytes. Drops them if the connection is no longer usable. */

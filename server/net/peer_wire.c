@@ -13,7 +13,7 @@
 
 /* ---- packing ---- */
 
-static enum err append_entry(struct buffer *out, const struct raft_entry *entry)
+static void append_entry(struct buffer *out, const struct raft_entry *entry)
 {
     uint8_t header[ENTRY_HEADER_BYTES];
 
@@ -22,8 +22,8 @@ static enum err append_entry(struct buffer *out, const struct raft_entry *entry)
     put_be64(header + 16, (uint64_t)entry->time_ns);
     header[24] = entry->type;
     put_be32(header + 25, entry->len);
-    enum err err = buffer_append(out, header, sizeof(header));
-    return err == ERR_OK ? buffer_append(out, entry->data, entry->len) : err;
+    buffer_append(out, header, sizeof(header));
+    buffer_append(out, entry->data, entry->len);
 }
 
 enum err peer_wire_pack(const struct raft_message *message, struct buffer *out)
@@ -36,19 +36,11 @@ enum err peer_wire_pack(const struct raft_message *message, struct buffer *out)
         .clock_ns = message->clock_ns, .entry_count = (uint32_t)message->entry_count);
     size_t start = 0;
     size_t raw_len = 0;
-    enum err err = frame_begin(out, &start);
-
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = wire_pack(&WIRE_TO_PEER(RAFT, .raft = raft)->base, out);
-    for (size_t i = 0; i < message->entry_count && err == ERR_OK; i++) {
-        err = append_entry(out, message->entries[i]);
+    TRY(frame_begin(out, &start));
+    TRY(wire_pack(&WIRE_TO_PEER(RAFT, .raft = raft)->base, out));
+    for (size_t i = 0; i < message->entry_count; i++) {
+        append_entry(out, message->entries[i]);
         raw_len += ENTRY_HEADER_BYTES + message->entries[i]->len;
-    }
-    if (err != ERR_OK) {
-        out->len = start;
-        return err;
     }
     return frame_end(out, start, raw_len);
 }
@@ -61,8 +53,8 @@ static enum err take_entries(struct raft_message *out, size_t count, const uint8
     if (count > APPEND_ENTRIES_MAX) {
         return ERR_MALFORMED;
     }
-    if (count > 0 && (out->entries = calloc(count, sizeof(struct raft_entry *))) == NULL) {
-        return ERR_MEMORY;
+    if (count > 0) {
+        out->entries = xcalloc(count, sizeof(struct raft_entry *));
     }
     for (size_t i = 0; i < count; i++) {
         if (raw_len < ENTRY_HEADER_BYTES) {
@@ -73,9 +65,6 @@ static enum err take_entries(struct raft_message *out, size_t count, const uint8
             return ERR_MALFORMED;
         }
         struct raft_entry *entry = raft_entry_new(raw[24], raw + ENTRY_HEADER_BYTES, len);
-        if (entry == NULL) {
-            return ERR_MEMORY;
-        }
         entry->index = get_be64(raw);
         entry->term = get_be64(raw + 8);
         entry->time_ns = (int64_t)get_be64(raw + 16);

@@ -17,11 +17,11 @@
 #include "common/wire/wire.h"
 #include "server/raft/raft.h"
 
-/* Appends one frame. Fails with ERR_MEMORY. ERR_TOO_BIG is impossible for a message that respects APPEND_BYTES_MAX. */
+/* Appends one frame. Fails with ERR_TOO_BIG, which is impossible for a message that respects APPEND_BYTES_MAX. */
 enum err peer_wire_pack(const struct raft_message *message, struct buffer *out);
 
 /* Builds a Raft message from a frame's body `raft` and its raw bytes. Allocates the entries, with one reference each,
- * and an array for them. peer_wire_free frees both. Fails with ERR_MALFORMED or ERR_MEMORY, and then leaves nothing to
+ * and an array for them. peer_wire_free frees both. Fails with ERR_MALFORMED, and then leaves nothing to
  * free. */
 enum err peer_wire_unpack(const Wire__Raft *raft, const uint8_t *raw, size_t raw_len,
                           struct raft_message *out);

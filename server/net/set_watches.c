@@ -51,37 +51,34 @@ struct cutting {
     size_t count_at; /* offset in request->part of the current list's count */
 };
 
-static enum err open_list(struct cutting *cutting)
+static void open_list(struct cutting *cutting)
 {
     cutting->count_at = cutting->request->part.len;
-    return buffer_append_be32(&cutting->request->part, 0);
+    buffer_append_be32(&cutting->request->part, 0);
 }
 
 /* Starts a new part. In this part, the lists that precede the current list are empty. */
-static enum err begin_part(struct cutting *cutting)
+static void begin_part(struct cutting *cutting)
 {
     struct set_watches *request = cutting->request;
 
     buffer_clear(&request->part);
-    enum err err = buffer_append(&request->part, request->head, sizeof(request->head));
-    for (unsigned i = 0; i < request->list && err == ERR_OK; i++) {
-        err = open_list(cutting);
+    buffer_append(&request->part, request->head, sizeof(request->head));
+    for (unsigned i = 0; i < request->list; i++) {
+        open_list(cutting);
     }
-    return err;
 }
 
 /* Finishes a part. In this part, the lists that follow the current list are empty. */
-static enum err end_part(struct cutting *cutting, bool is_last)
+static void end_part(struct cutting *cutting, bool is_last)
 {
     struct set_watches *request = cutting->request;
     uint8_t *type = request->part.data + TYPE_AT;
-    enum err err = ERR_OK;
 
     put_be32(type, get_be32(type) | (is_last ? 0 : ZK_CONTINUES));
-    for (unsigned i = request->list; i < request->lists && err == ERR_OK; i++) {
-        err = buffer_append_be32(&request->part, 0);
+    for (unsigned i = request->list; i < request->lists; i++) {
+        buffer_append_be32(&request->part, 0);
     }
-    return err;
 }
 
 /* Peeks at the next be32. Returns FRAME_WHOLE if it has arrived. */
@@ -106,10 +103,10 @@ static enum frame_state take_count(struct cutting *cutting)
         return state;
     }
     count = count == UINT32_MAX ? 0 : count; /* a null list */
-    if (count > (request->left - cutting->at - 4) / PATH_BYTES_MIN ||
-        open_list(cutting) != ERR_OK) {
+    if (count > (request->left - cutting->at - 4) / PATH_BYTES_MIN) {
         return FRAME_MALFORMED;
     }
+    open_list(cutting);
     request->list++;
     request->paths = count;
     cutting->at += 4;
@@ -131,9 +128,7 @@ static enum frame_state take_path(struct cutting *cutting)
     if (cutting->len - cutting->at - 4 < len) {
         return FRAME_PARTIAL;
     }
-    if (buffer_append(&request->part, cutting->bytes + cutting->at, 4 + len) != ERR_OK) {
-        return FRAME_MALFORMED;
-    }
+    buffer_append(&request->part, cutting->bytes + cutting->at, 4 + len);
     uint8_t *count = request->part.data + cutting->count_at;
     put_be32(count, get_be32(count) + 1);
     request->paths--;
@@ -145,17 +140,19 @@ enum frame_state set_watches_cut(struct set_watches *request, const uint8_t *byt
                                  struct frame *out)
 {
     struct cutting cutting = {.request = request, .bytes = bytes, .len = len};
-    enum frame_state state = begin_part(&cutting) == ERR_OK ? FRAME_WHOLE : FRAME_MALFORMED;
+    enum frame_state state = FRAME_WHOLE;
     bool is_last = false;
 
+    begin_part(&cutting);
     while (state == FRAME_WHOLE && !is_last && cutting.at < SET_WATCHES_PART_BYTES) {
         state = request->paths > 0 ? take_path(&cutting) : take_count(&cutting);
         is_last = request->paths == 0 && request->list == request->lists;
     }
     if (state == FRAME_MALFORMED || (state == FRAME_PARTIAL && cutting.at == 0) ||
-        (is_last && cutting.at != request->left) || end_part(&cutting, is_last) != ERR_OK) {
+        (is_last && cutting.at != request->left)) {
         return state == FRAME_PARTIAL ? state : FRAME_MALFORMED;
     }
+    end_part(&cutting, is_last);
     request->left -= cutting.at;
     *out = (struct frame){
         .message = request->part.data, .message_len = request->part.len, .total_len = cutting.at};

@@ -253,10 +253,9 @@ enum err snapshot_receiver_chunk(struct snapshot_receiver *receiver, struct peer
     receiver->len = len;
     receiver->request.data = receiver;
     uv_buf_t written = uv_buf_init((char *)receiver->bytes, (unsigned)len);
-    if (uv_fs_write(receiver->loop, &receiver->request, receiver->fd, &written, 1,
-                    (int64_t)receiver->offset, on_written) != 0) {
-        return ERR_MEMORY;
-    }
+    /* With one buffer and a callback, the call allocates nothing and cannot fail. */
+    CHECK(uv_fs_write(receiver->loop, &receiver->request, receiver->fd, &written, 1,
+                      (int64_t)receiver->offset, on_written) == 0);
     receiver->is_busy = true;
     return ERR_OK;
 }
@@ -313,10 +312,7 @@ static enum err copy_offer(struct snapshot *to, const Wire__SnapshotOffer *offer
         return ERR_MALFORMED;
     }
     *to = (struct snapshot){.id = offer->snapshot, .index = offer->index, .term = offer->term};
-    to->files = calloc(offer->n_files, sizeof(to->files[0]));
-    if (to->files == NULL) {
-        return ERR_MEMORY;
-    }
+    to->files = xcalloc(offer->n_files, sizeof(to->files[0]));
     for (size_t i = 0; i < offer->n_files; i++) {
         const Wire__SnapshotOffer__File *file = offer->files[i];
         if (!snapshot_name_is_good((const char *)file->name.data, file->name.len) ||
@@ -335,11 +331,7 @@ static enum err begin(struct snapshot_receiver *receiver, uint64_t from,
                       const Wire__SnapshotOffer *offer)
 {
     struct snapshot snapshot;
-    enum err err = copy_offer(&snapshot, offer);
-
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(copy_offer(&snapshot, offer));
     if (receiver->from != 0) {
         /* The files of the older snapshot must go first. The sender repeats its offer. */
         snapshot_done(&snapshot);
@@ -357,8 +349,8 @@ static enum err begin(struct snapshot_receiver *receiver, uint64_t from,
     receiver->file = 0;
     receiver->offset = 0;
     receiver->heard_ms = clock_monotonic_ms();
-    receiver->bytes = malloc(SNAPSHOT_CHUNK_BYTES);
-    err = receiver->bytes != NULL ? snapshot_receive_begin(receiver->data) : ERR_MEMORY;
+    receiver->bytes = xmalloc(SNAPSHOT_CHUNK_BYTES);
+    enum err err = snapshot_receive_begin(receiver->data);
     if (err != ERR_OK) {
         give_up(receiver, "preparing the directory", err);
         return ERR_OK; /* the failure is local; the offer was valid */
@@ -398,12 +390,10 @@ struct snapshot_receiver *snapshot_receiver_new(uv_loop_t *loop, struct peer_con
                                                 const char *data,
                                                 const struct snapshot_receiver_env *env)
 {
-    struct snapshot_receiver *receiver = calloc(1, sizeof(*receiver));
+    struct snapshot_receiver *receiver = xmalloc(sizeof(*receiver));
 
-    if (receiver != NULL) {
-        *receiver = (struct snapshot_receiver){
-            .loop = loop, .peers = peers, .data = data, .env = *env, .fd = -1};
-    }
+    *receiver = (struct snapshot_receiver){
+        .loop = loop, .peers = peers, .data = data, .env = *env, .fd = -1};
     return receiver;
 }
 

@@ -29,7 +29,6 @@ struct snapshot_receiver_env {
     void (*complete)(void *context);
 };
 
-/* Returns NULL if out of memory. */
 struct snapshot_receiver *snapshot_receiver_new(uv_loop_t *loop, struct peer_conns *peers,
                                                 const char *data,
                                                 const struct snapshot_receiver_env *env);

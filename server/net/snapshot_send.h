@@ -28,8 +28,7 @@ struct snapshot_sender_env {
     uint64_t (*random)(void *context);
 };
 
-/* `data` is the data directory. `bytes_per_s` is the rate limit for each connection of a receiver. Returns NULL if out of
- * memory. */
+/* `data` is the data directory. `bytes_per_s` is the rate limit for each connection of a receiver. */
 struct snapshot_sender *snapshot_sender_new(uv_loop_t *loop, struct peer_conns *peers,
                                             const char *data, uint64_t bytes_per_s,
                                             const struct snapshot_sender_env *env);

@@ -19,16 +19,11 @@
 
 struct raft *raft_new(const struct raft_config *config, const struct raft_start *start)
 {
-    struct raft *raft = NULL;
-
     CHECK(config->id != 0 && config->heartbeat_ms > 0);
     CHECK(config->election_min_ms > config->heartbeat_ms);
     CHECK(config->election_max_ms >= config->election_min_ms);
     CHECK_OP(start->applied_index, <=, start->last_index);
-    raft = calloc(1, sizeof(*raft));
-    if (raft == NULL) {
-        return NULL;
-    }
+    struct raft *raft = xcalloc(1, sizeof(*raft));
     raft->config = *config;
     raft->config.tail_bytes_max =
         config->tail_bytes_max != 0 ? config->tail_bytes_max : RAFT_TAIL_BYTES_MAX;
@@ -256,7 +251,7 @@ static void step_term_saved(struct raft *raft, uint64_t term)
         return; /* {term, vote} has changed meanwhile */
     }
     for (size_t i = 0; i < raft->deferred.count; i++) {
-        raft_outbox_add(raft, &raft->out, &raft->deferred.messages[i]);
+        raft_outbox_add(&raft->out, &raft->deferred.messages[i]);
     }
     raft_outbox_clear(&raft->deferred);
     raft_election_on_record_durable(raft);
@@ -412,8 +407,7 @@ enum err raft_step(struct raft *raft, const struct raft_event *event)
 {
     CHECK_OP(event->now_ms, >=, raft->now_ms);
     raft->now_ms = event->now_ms;
-    enum err err = step_event(raft, event);
-    return raft->no_memory ? ERR_MEMORY : err;
+    return step_event(raft, event);
 }
 
 /* ---- queries ---- */

@@ -47,8 +47,7 @@ struct raft_entry {
     uint8_t data[];
 };
 
-/* Returns a new entry with one reference, or NULL if there is no memory. The entry holds a copy of `data`, or
- * uninitialized bytes if `data` is NULL. */
+/* Returns a new entry with one reference. The entry holds a copy of `data`, or uninitialized bytes if `data` is NULL. */
 struct raft_entry *raft_entry_new(uint8_t type, const void *data, size_t len);
 struct raft_entry *raft_entry_ref(struct raft_entry *entry);
 void raft_entry_unref(struct raft_entry *entry);
@@ -74,7 +73,7 @@ struct raft_members {
 };
 
 /* Encode and decode the data of a RAFT_ENTRY_MEMBERS entry. Decoding invalid data fails with ERR_MALFORMED. */
-enum err raft_members_encode(const struct raft_members *members, struct buffer *out);
+void raft_members_encode(const struct raft_members *members, struct buffer *out);
 enum err raft_members_decode(const uint8_t *data, size_t len, struct raft_members *out);
 const struct raft_member *raft_members_find(const struct raft_members *members, uint64_t id);
 bool raft_members_is_joint(const struct raft_members *members);
@@ -242,7 +241,7 @@ struct raft_start {
 
 struct raft;
 
-/* Creates a core, or returns NULL if there is no memory. After installing a snapshot, a replica must create a new core.
+/* Creates a core. After installing a snapshot, a replica must create a new core.
  * That core starts after the snapshot and keeps the same {term, vote}. */
 struct raft *raft_new(const struct raft_config *config, const struct raft_start *start);
 void raft_free(struct raft *raft);
@@ -255,8 +254,7 @@ void raft_free(struct raft *raft);
  *             a voter's incarnation is unknown or would change.
  *   READ      ERR_LIMIT at READS_WAITING_MAX.
  *   TRANSFER  ERR_NOT_LEADER. ERR_INVALID if `peer` is not another voter.
- *   MESSAGE   ERR_MALFORMED if the message is dropped, for example for entries out of sequence or an unknown type.
- *   any       ERR_MEMORY, after which the caller must stop the replica. */
+ *   MESSAGE   ERR_MALFORMED if the message is dropped, for example for entries out of sequence or an unknown type. */
 enum err raft_step(struct raft *raft, const struct raft_event *event);
 
 /* Returns the effects of the events since the last raft_effects_done. The result is valid until the next raft_step or

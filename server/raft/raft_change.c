@@ -43,14 +43,10 @@ void raft_members_truncated(struct raft *raft, uint64_t index)
 
 static void append_members(struct raft *raft, const struct raft_members *members)
 {
-    struct buffer bytes = {0};
+    AUTO(buffer_done) struct buffer bytes = {0};
 
-    if (raft_members_encode(members, &bytes) == ERR_OK) {
-        raft_leader_append(raft, RAFT_ENTRY_MEMBERS, bytes.data, bytes.len);
-    } else {
-        raft->no_memory = true;
-    }
-    buffer_done(&bytes);
+    raft_members_encode(members, &bytes);
+    raft_leader_append(raft, RAFT_ENTRY_MEMBERS, bytes.data, bytes.len);
 }
 
 bool raft_change_is_ready(const struct raft *raft)

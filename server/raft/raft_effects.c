@@ -4,36 +4,17 @@
  * It then builds the effects of the iteration. Appends, heartbeats, acknowledgements and saves are computed here, once for
  * all events of the iteration.
  */
+#include "common/base/array.h"
 #include "common/base/plant.h"
 #include "server/raft/raft_internal.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define CAPACITY_MIN    16u
 #define DEADLINE_MS_MAX 1000u /* the longest time between two ticks */
 #define DEFERRED_MAX    1024u /* messages that wait for a hanging disk; later ones are dropped */
 
-/* ---- memory and outbox ---- */
-
-void *raft_grow(struct raft *raft, void *array, size_t *capacity, size_t needed, size_t size)
-{
-    size_t grown = *capacity != 0 ? *capacity : CAPACITY_MIN;
-
-    if (array != NULL && needed <= *capacity) {
-        return array;
-    }
-    while (grown < needed) {
-        grown *= 2;
-    }
-    void *moved = realloc(array, grown * size);
-    if (moved == NULL) {
-        raft->no_memory = true;
-        return NULL;
-    }
-    *capacity = grown;
-    return moved;
-}
+/* ---- outbox ---- */
 
 void raft_outbox_clear(struct raft_outbox *outbox)
 {
@@ -51,38 +32,23 @@ void raft_outbox_done(struct raft_outbox *outbox)
     free(outbox->pool);
 }
 
-void raft_outbox_add(struct raft *raft, struct raft_outbox *outbox,
-                     const struct raft_message *message)
+void raft_outbox_add(struct raft_outbox *outbox, const struct raft_message *message)
 {
-    struct raft_message *messages =
-        raft_grow(raft, outbox->messages, &outbox->capacity, outbox->count + 1, sizeof(*messages));
-
-    if (messages == NULL) {
-        return;
-    }
     CHECK_OP(message->entry_count, <=, outbox->pool_count);
-    outbox->messages = messages;
-    messages[outbox->count++] = *message;
+    ARRAY_GROW(outbox->messages, outbox->capacity, outbox->count + 1);
+    outbox->messages[outbox->count++] = *message;
 }
 
 void raft_send_entry(struct raft *raft, struct raft_entry *entry)
 {
     struct raft_outbox *out = &raft->out;
-    struct raft_entry **pool =
-        raft_grow(raft, out->pool, &out->pool_capacity, out->pool_count + 1, sizeof(*pool));
 
-    if (pool == NULL) {
-        return;
-    }
-    out->pool = pool;
-    pool[out->pool_count++] = raft_entry_ref(entry);
+    ARRAY_GROW(out->pool, out->pool_capacity, out->pool_count + 1);
+    out->pool[out->pool_count++] = raft_entry_ref(entry);
 }
 
 void raft_send(struct raft *raft, struct raft_message message)
 {
-    if (raft->no_memory) {
-        return; /* drop the message, because its entries might be missing */
-    }
     CHECK(message.to != 0 && message.to != raft->config.id);
     message.from = raft->config.id;
     if (message.term == 0) {
@@ -90,12 +56,12 @@ void raft_send(struct raft *raft, struct raft_message message)
     }
     /* A vote request promises nothing. It leaves at once, so that candidate and voters save at the same time. */
     if (PLANT(VOTE_EARLY, true, raft_record_is_durable(raft)) || message.type == RAFT_MSG_VOTE) {
-        raft_outbox_add(raft, &raft->out, &message);
+        raft_outbox_add(&raft->out, &message);
     } else if (raft->deferred.count < DEFERRED_MAX) {
         /* A deferred message never has entries. Only a leader sends entries, and a leader's term and vote are already
          * durable. */
         CHECK(message.entry_count == 0);
-        raft_outbox_add(raft, &raft->deferred, &message);
+        raft_outbox_add(&raft->deferred, &message);
     }
 }
 
@@ -133,23 +99,18 @@ static void effects_save(struct raft *raft)
     struct raft_effects *effects = &raft->effects;
     struct raft_log *log = &raft->log;
     size_t count = raft_log_save_count(log);
-    struct raft_entry **save =
-        raft_grow(raft, raft->save, &raft->save_capacity, count, sizeof(*save));
 
     effects->save_term = !raft->record_in_flight && !raft_record_is_durable(raft);
     effects->term = raft->term;
     effects->vote = raft->vote;
-    if (save == NULL) {
-        return;
-    }
-    raft->save = save;
+    ARRAY_GROW(raft->save, raft->save_capacity, count);
     for (size_t i = 0; i < count; i++) {
-        save[i] = raft_log_entry(log, log->save_next + i);
-        CHECK(save[i] != NULL);
+        raft->save[i] = raft_log_entry(log, log->save_next + i);
+        CHECK(raft->save[i] != NULL);
     }
     effects->truncate = log->truncate && count > 0;
     effects->truncate_index = log->truncate_index;
-    effects->save = save;
+    effects->save = raft->save;
     effects->save_count = count;
     if (raft->loss_is_unsaved) {
         effects->lost_index = log->lost_index;

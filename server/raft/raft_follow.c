@@ -180,10 +180,7 @@ static void take_entries(struct raft *raft, const struct raft_message *message, 
         raft_members_truncated(raft, index);
     }
     for (size_t i = count; i < message->entry_count; i++) {
-        if (raft_log_append(&raft->log, message->entries[i]) != ERR_OK) {
-            raft->no_memory = true;
-            return;
-        }
+        raft_log_append(&raft->log, message->entries[i]);
         raft_members_appended(raft, message->entries[i]);
     }
 }
@@ -211,9 +208,6 @@ enum err raft_on_append(struct raft *raft, const struct raft_message *message)
         return ERR_MALFORMED; /* in one term, a leader never contradicts its earlier messages */
     }
     take_entries(raft, message, count);
-    if (raft->no_memory) {
-        return ERR_MEMORY;
-    }
     commit_to(raft, MIN(message->commit, end));
     /* Our log now matches the leader's log up to the end of the message. The logs also match up to our commit index,
      * because every leader has all committed entries. */

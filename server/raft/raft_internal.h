@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Functions shared between the files of the core. Outsiders include raft.h only.
- *
- * A failed allocation only sets raft->no_memory, so that most functions need no error path. From then on raft_step
- * returns ERR_MEMORY, and the replica stops.
  */
 #pragma once
 
@@ -25,11 +22,7 @@ bool raft_leader_is_ready(const struct raft *raft);
 
 /* ---- raft_effects.c ---- */
 
-/* Returns the array, grown to hold `needed` elements of `size` bytes. On failure returns NULL, sets no_memory and
- * leaves the array unchanged. */
-void *raft_grow(struct raft *raft, void *array, size_t *capacity, size_t needed, size_t size);
-void raft_outbox_add(struct raft *raft, struct raft_outbox *outbox,
-                     const struct raft_message *message);
+void raft_outbox_add(struct raft_outbox *outbox, const struct raft_message *message);
 /* Drops all messages. */
 void raft_outbox_clear(struct raft_outbox *outbox);
 void raft_outbox_done(struct raft_outbox *outbox);
@@ -48,9 +41,8 @@ void raft_log_init(struct raft_log *log, const struct raft_start *start);
 void raft_log_done(struct raft_log *log);
 struct raft_entry *raft_log_entry(const struct raft_log *log, uint64_t index);
 bool raft_log_term(const struct raft_log *log, uint64_t index, uint64_t *out_term);
-/* Appends an entry, whose index must be last_index + 1, and takes a reference to it. On ERR_MEMORY nothing is
- * changed. */
-enum err raft_log_append(struct raft_log *log, struct raft_entry *entry);
+/* Appends an entry, whose index must be last_index + 1, and takes a reference to it. */
+void raft_log_append(struct raft_log *log, struct raft_entry *entry);
 /* Removes all entries >= index; `term_before` is the term of index - 1. */
 void raft_log_truncate(struct raft_log *log, uint64_t index, uint64_t term_before);
 /* Returns how many entries can be submitted now, starting at save_next. */

@@ -21,15 +21,9 @@
 
 struct raft_entry *raft_entry_new(uint8_t type, const void *data, size_t len)
 {
-    struct raft_entry *entry = NULL;
+    CHECK_OP(len, <=, UINT32_MAX);
+    struct raft_entry *entry = xmalloc(sizeof(*entry) + len);
 
-    if (len > UINT32_MAX) {
-        return NULL;
-    }
-    entry = malloc(sizeof(*entry) + len);
-    if (entry == NULL) {
-        return NULL;
-    }
     *entry = (struct raft_entry){.references = 1, .len = (uint32_t)len, .type = type};
     if (data != NULL) {
         memcpy(entry->data, data, len);
@@ -134,35 +128,26 @@ static void run_add(struct raft_run *runs, size_t *count, uint64_t index, uint64
 
 /* Makes room for one more entry. Entry i stays in slot i modulo the capacity, so the entries move when the ring
  * grows. */
-static enum err ring_grow(struct raft_log *log)
+static void ring_grow(struct raft_log *log)
 {
     size_t used = (size_t)(log->last_index + 1 - log->tail_first);
     size_t capacity = log->ring_capacity != 0 ? log->ring_capacity * 2 : RING_CAPACITY_MIN;
-    struct raft_entry **ring = NULL;
 
     if (used < log->ring_capacity) {
-        return ERR_OK;
+        return;
     }
-    ring = calloc(capacity, sizeof(*ring));
-    if (ring == NULL) {
-        return ERR_MEMORY;
-    }
+    struct raft_entry **ring = xcalloc(capacity, sizeof(*ring));
     for (uint64_t i = log->tail_first; i <= log->last_index; i++) {
         ring[i & (capacity - 1)] = *slot(log, i);
     }
     free(log->ring);
     log->ring = ring;
     log->ring_capacity = capacity;
-    return ERR_OK;
 }
 
-enum err raft_log_append(struct raft_log *log, struct raft_entry *entry)
+void raft_log_append(struct raft_log *log, struct raft_entry *entry)
 {
-    enum err err = ring_grow(log);
-
-    if (err != ERR_OK) {
-        return err;
-    }
+    ring_grow(log);
     CHECK_OP(entry->index, ==, log->last_index + 1);
     CHECK_OP(entry->term, >=, log->last_term);
     log->last_index = entry->index;
@@ -171,7 +156,6 @@ enum err raft_log_append(struct raft_log *log, struct raft_entry *entry)
     *slot(log, entry->index) = raft_entry_ref(entry);
     log->tail_bytes += raft_entry_bytes(entry);
     run_add(log->runs, &log->run_count, entry->index, entry->term);
-    return ERR_OK;
 }
 
 void raft_log_truncate(struct raft_log *log, uint64_t index, uint64_t term_before)

@@ -27,7 +27,7 @@ static uint8_t flags_of(const struct raft_member *member)
                      (member->leaving ? FLAG_LEAVING : 0) | (member->joining ? FLAG_JOINING : 0));
 }
 
-enum err raft_members_encode(const struct raft_members *members, struct buffer *out)
+void raft_members_encode(const struct raft_members *members, struct buffer *out)
 {
     uint8_t bytes[HEAD_BYTES + MEMBERS_MAX * (MEMBER_BYTES + ADDRESS_BYTES_MAX)] = {FORMAT};
     uint8_t *at = bytes + HEAD_BYTES;
@@ -47,7 +47,7 @@ enum err raft_members_encode(const struct raft_members *members, struct buffer *
         memcpy(at + MEMBER_BYTES, member->address, address_len);
         at += MEMBER_BYTES + address_len;
     }
-    return buffer_append(out, bytes, (size_t)(at - bytes));
+    buffer_append(out, bytes, (size_t)(at - bytes));
 }
 
 /* Reads one member and advances *offset past it. False if the bytes are malformed. */

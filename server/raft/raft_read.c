@@ -21,6 +21,7 @@
  *
  * Invariant: the first `asked` reads have a round, in ascending order; the others have none.
  */
+#include "common/base/array.h"
 #include "common/base/plant.h"
 #include "server/raft/raft_internal.h"
 
@@ -37,18 +38,14 @@ static struct raft_waiting_read *read_at(const struct raft_reads *reads, size_t 
     return &reads->ring[(reads->first + i) & (reads->capacity - 1)];
 }
 
-static bool grow(struct raft_reads *reads)
+static void grow(struct raft_reads *reads)
 {
     size_t capacity = reads->capacity != 0 ? reads->capacity * 2 : CAPACITY_MIN;
-    struct raft_waiting_read *ring = NULL;
 
     if (reads->count < reads->capacity) {
-        return true;
+        return;
     }
-    ring = malloc(capacity * sizeof(*ring));
-    if (ring == NULL) {
-        return false;
-    }
+    struct raft_waiting_read *ring = xmalloc(capacity * sizeof(*ring));
     for (size_t i = 0; i < reads->count; i++) {
         ring[i] = *read_at(reads, i);
     }
@@ -56,7 +53,6 @@ static bool grow(struct raft_reads *reads)
     reads->ring = ring;
     reads->capacity = capacity;
     reads->first = 0;
-    return true;
 }
 
 enum err raft_reads_add(struct raft *raft, uint64_t context, uint64_t from)
@@ -66,10 +62,7 @@ enum err raft_reads_add(struct raft *raft, uint64_t context, uint64_t from)
     if (reads->count >= READS_WAITING_MAX) {
         return ERR_LIMIT;
     }
-    if (!grow(reads)) {
-        raft->no_memory = true;
-        return ERR_MEMORY;
-    }
+    grow(reads);
     *read_at(reads, reads->count) = (struct raft_waiting_read){
         .context = context,
         .from = from,
@@ -82,14 +75,8 @@ enum err raft_reads_add(struct raft *raft, uint64_t context, uint64_t from)
 /* Completes a read that this replica itself requested. */
 static void finish(struct raft *raft, uint64_t context, uint64_t index, enum err err)
 {
-    struct raft_read *done = raft_grow(raft, raft->done_reads, &raft->done_read_capacity,
-                                       raft->done_read_count + 1, sizeof(*done));
-
-    if (done == NULL) {
-        return;
-    }
-    raft->done_reads = done;
-    done[raft->done_read_count++] =
+    ARRAY_GROW(raft->done_reads, raft->done_read_capacity, raft->done_read_count + 1);
+    raft->done_reads[raft->done_read_count++] =
         (struct raft_read){.context = context, .index = index, .err = err};
 }
 

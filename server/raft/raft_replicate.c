@@ -34,10 +34,7 @@ static void append(struct raft *raft, struct raft_entry *entry)
 {
     entry->index = raft->log.last_index + 1;
     entry->term = raft->term;
-    if (raft_log_append(&raft->log, entry) != ERR_OK) {
-        raft->no_memory = true;
-        return;
-    }
+    raft_log_append(&raft->log, entry);
     raft->uncommitted_bytes += raft_entry_bytes(entry);
     raft_members_appended(raft, entry);
 }
@@ -46,10 +43,6 @@ void raft_leader_append(struct raft *raft, uint8_t type, const void *data, size_
 {
     struct raft_entry *entry = raft_entry_new(type, data, len);
 
-    if (entry == NULL) {
-        raft->no_memory = true;
-        return;
-    }
     /* The core has no clock, so the new entry gets the time of the previous entry. */
     entry->time_ns = raft->log.last_time_ns;
     /* Add a random amount to the time of a no-op. After a restore, a new entry might get the same index and term as an
@@ -237,7 +230,7 @@ static void send_append(struct raft *raft, struct raft_progress *peer, uint64_t 
                         .entry_count = count,
                     });
     peer->commit_sent = MIN(end, commit);
-    if (count > 0 && !raft->no_memory) {
+    if (count > 0) {
         peer->sent_term = raft->out.pool[raft->out.pool_count - 1]->term;
     }
     raft_progress_sent(raft, peer, end, bytes);

@@ -164,7 +164,6 @@ struct raft {
     struct raft_config config;
     uint64_t now_ms;
     uint64_t random;
-    bool no_memory;
 
     /* The {term, vote} record exists in three versions: the current one, the one being saved, and the durable one. Only
      * one save runs at a time. Answers wait in `deferred` until the current version is durable. */

@@ -92,6 +92,14 @@ static void take_error(struct database *database, char *error)
     rocksdb_free(error);
 }
 
+void store_copy_row(struct buffer *out, const void *value, size_t len)
+{
+    buffer_append(out, value, len);
+    if (out->err != ERR_OK) {
+        store_die("read_failed", err_text(out->err));
+    }
+}
+
 /* Copies the value, if there is one, and frees the slice. */
 static bool take_slice(rocksdb_pinnableslice_t *slice, struct buffer *out)
 {
@@ -101,11 +109,8 @@ static bool take_slice(rocksdb_pinnableslice_t *slice, struct buffer *out)
         return false;
     }
     const char *value = rocksdb_pinnableslice_value(slice, &len);
-    enum err err = buffer_append(out, value, len);
+    store_copy_row(out, value, len);
     rocksdb_pinnableslice_destroy(slice);
-    if (err != ERR_OK) {
-        store_die("read_failed", err_text(err));
-    }
     return true;
 }
 
@@ -171,11 +176,8 @@ static size_t bound_of_prefix(const void *prefix, size_t prefix_len, char *bound
 struct database_cursor *database_cursor_open(struct database *database, const void *from,
                                              size_t from_len, const void *last, size_t last_len)
 {
-    struct database_cursor *cursor = malloc(sizeof(*cursor));
+    struct database_cursor *cursor = xmalloc(sizeof(*cursor));
 
-    if (cursor == NULL) {
-        store_die("read_failed", err_text(ERR_MEMORY));
-    }
     cursor->database = database;
     cursor->rows = 0;
     cursor->options = rocksdb_readoptions_create();

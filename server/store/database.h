@@ -122,3 +122,7 @@ void database_forget_damage(struct database *database);
 
 /* Logs an error line and ends the process with status 1. */
 _Noreturn void store_die(const char *event, const char *error);
+
+/* Appends the value of a row. Ends the process if it exceeds the maximum of `out`, because the reader would take the row
+ * for empty. */
+void store_copy_row(struct buffer *out, const void *value, size_t len);

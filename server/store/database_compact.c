@@ -59,7 +59,8 @@ static int add_blob_file(void *arg, int dir_fd, const char *name)
         return 0;
     }
     const struct blob_file file = {strtoull(name, NULL, 10), (uint64_t)attr.st_size};
-    return ARRAY_APPEND((struct blob_files *)arg, file) == ERR_OK ? 0 : -1;
+    ARRAY_APPEND((struct blob_files *)arg, file);
+    return 0;
 }
 
 static int compare_numbers(const void *a, const void *b)

@@ -99,15 +99,13 @@ static void *run(void *arg)
 
 struct fetch *fetch_new(struct database *database, void (*wake)(void *arg), void *wake_arg)
 {
-    struct fetch *fetch = malloc(sizeof(*fetch));
+    struct fetch *fetch = xmalloc(sizeof(*fetch));
 
-    if (fetch != NULL) {
-        *fetch = (struct fetch){.database = database,
-                                .wake = wake,
-                                .wake_arg = wake_arg,
-                                .lock = PTHREAD_MUTEX_INITIALIZER,
-                                .changed = PTHREAD_COND_INITIALIZER};
-    }
+    *fetch = (struct fetch){.database = database,
+                            .wake = wake,
+                            .wake_arg = wake_arg,
+                            .lock = PTHREAD_MUTEX_INITIALIZER,
+                            .changed = PTHREAD_COND_INITIALIZER};
     return fetch;
 }
 

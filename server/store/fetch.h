@@ -12,8 +12,7 @@
 
 struct fetch;
 
-/* `wake` is called, on any thread, when a row has been read. The worker threads start at the first request. Returns
- * NULL if there is no memory. */
+/* `wake` is called, on any thread, when a row has been read. The worker threads start at the first request. */
 struct fetch *fetch_new(struct database *database, void (*wake)(void *arg), void *wake_arg);
 
 /* Waits for running reads, and frees `fetch`, which may be NULL. */

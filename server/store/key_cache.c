@@ -128,12 +128,11 @@ static bool make_gap(struct key_cache *cache, struct key_group *group, size_t at
                      size_t gap)
 {
     size_t len = group->len - (end - at) + gap;
-    uint8_t *bytes = len <= group->len_max ? malloc(len) : NULL;
-
-    if (bytes == NULL) {
+    if (len > group->len_max) {
         drop(cache, group);
         return false;
     }
+    uint8_t *bytes = xmalloc(len);
     memcpy(bytes, group->bytes, at);
     memcpy(bytes + at + gap, group->bytes + end, group->len - end);
     free(group->bytes);
@@ -177,18 +176,10 @@ void key_cache_add(struct key_cache *cache, const struct key_list *list, size_t 
     if (group != NULL) {
         drop(cache, group);
     }
-    group = calloc(1, sizeof *group);
-    uint8_t *bytes = malloc(list->len);
-    if (group != NULL && bytes != NULL) {
-        memcpy(group->prefix, start.key, prefix_len);
-        HASH_ADD(hh, cache->groups, prefix, prefix_len, group);
-    }
-    if (group == NULL || bytes == NULL || group->hh.tbl == NULL) {
-        free(group);
-        free(bytes);
-        return;
-    }
-    group->bytes = memcpy(bytes, list->bytes, list->len);
+    group = xcalloc(1, sizeof *group);
+    memcpy(group->prefix, start.key, prefix_len);
+    HASH_ADD(hh, cache->groups, prefix, prefix_len, group);
+    group->bytes = memcpy(xmalloc(list->len), list->bytes, list->len);
     group->len = list->len;
     group->len_max = bytes_max;
     cache->lengths[start.key[0]] |= 1u << prefix_len;

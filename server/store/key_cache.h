@@ -58,7 +58,7 @@ struct key_cache {
 void key_cache_done(struct key_cache *cache);
 
 /* Keeps a copy of a list that has all live keys from its start to the end of its group, until it outgrows `bytes_max`. Does
- * nothing if the list or the prefix is too long, if the prefix is empty, or if memory runs out. */
+ * nothing if the list or the prefix is too long, or if the prefix is empty. */
 void key_cache_add(struct key_cache *cache, const struct key_list *list, size_t prefix_len,
                    size_t bytes_max);
 

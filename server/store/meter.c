@@ -131,21 +131,14 @@ void meter_note_blocked(struct meter *meter, uint64_t waiting_bytes)
 
 struct meter *meter_new(const struct store_options *options, struct database *database)
 {
-    struct meter *meter = malloc(sizeof(*meter));
+    struct meter *meter = xmalloc(sizeof(*meter));
 
-    if (meter == NULL) {
-        return NULL;
-    }
     *meter = (struct meter){
         .database = database,
-        .store_dir = strdup(options->dir),
-        .log_dir = options->log_dir != NULL ? strdup(options->log_dir) : NULL,
+        .store_dir = xstrdup(options->dir),
+        .log_dir = options->log_dir != NULL ? xstrdup(options->log_dir) : NULL,
         .lock = PTHREAD_MUTEX_INITIALIZER,
     };
-    if (meter->store_dir == NULL || (options->log_dir != NULL && meter->log_dir == NULL)) {
-        meter_free(meter);
-        return NULL;
-    }
     meter_renew(meter, /* is_thorough */ true);
     return meter;
 }

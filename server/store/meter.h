@@ -10,7 +10,7 @@
 
 struct meter;
 
-/* Takes the first measurement. The database must outlive the meter. Returns NULL if out of memory. */
+/* Takes the first measurement. The database must outlive the meter. */
 struct meter *meter_new(const struct store_options *options, struct database *database);
 void meter_free(struct meter *meter);
 

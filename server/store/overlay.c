@@ -20,10 +20,9 @@ static struct row_map *map_at(const struct overlay *overlay, size_t i)
     return i == 0 ? overlay->active : overlay->frozen[OVERLAY_FROZEN_MAX - i];
 }
 
-enum err overlay_init(struct overlay *overlay)
+void overlay_init(struct overlay *overlay)
 {
     *overlay = (struct overlay){.active = row_map_new()};
-    return overlay->active != NULL ? ERR_OK : ERR_MEMORY;
 }
 
 void overlay_done(struct overlay *overlay)
@@ -58,21 +57,16 @@ const struct omap_entry *overlay_get_frozen(const struct overlay *overlay, const
     return get_from(overlay, 1, key, key_len);
 }
 
-enum err overlay_freeze(struct overlay *overlay)
+void overlay_freeze(struct overlay *overlay)
 {
-    struct row_map *fresh = row_map_new();
     size_t i = 0;
 
     while (i < OVERLAY_FROZEN_MAX && overlay->frozen[i] != NULL) {
         i++;
     }
     CHECK_OP(i, <, OVERLAY_FROZEN_MAX);
-    if (fresh == NULL) {
-        return ERR_MEMORY;
-    }
     overlay->frozen[i] = overlay->active;
-    overlay->active = fresh;
-    return ERR_OK;
+    overlay->active = row_map_new();
 }
 
 struct row_map *overlay_take_frozen(struct overlay *overlay)

@@ -32,8 +32,7 @@ struct overlay_cursor {
     struct omap_entry *place[1 + OVERLAY_FROZEN_MAX]; /* the newest map first */
 };
 
-/* Fails with ERR_MEMORY. */
-enum err overlay_init(struct overlay *overlay);
+void overlay_init(struct overlay *overlay);
 
 /* Frees all maps. Accepts a zeroed struct. */
 void overlay_done(struct overlay *overlay);
@@ -46,9 +45,8 @@ const struct omap_entry *overlay_get(const struct overlay *overlay, const void *
 const struct omap_entry *overlay_get_frozen(const struct overlay *overlay, const void *key,
                                             size_t key_len);
 
-/* Freezes the active map and starts a new one. There must be a free slot for a frozen map. On ERR_MEMORY nothing is
- * changed. */
-enum err overlay_freeze(struct overlay *overlay);
+/* Freezes the active map and starts a new one. There must be a free slot for a frozen map. */
+void overlay_freeze(struct overlay *overlay);
 
 /* Removes the oldest frozen map and returns it. The map's rows must already be in RocksDB. The caller frees the map. */
 struct row_map *overlay_take_frozen(struct overlay *overlay);

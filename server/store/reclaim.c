@@ -92,12 +92,10 @@ static void join(struct reclaim *reclaim)
 
 struct reclaim *reclaim_new(struct database *database, struct meter *meter)
 {
-    struct reclaim *reclaim = calloc(1, sizeof(*reclaim));
+    struct reclaim *reclaim = xcalloc(1, sizeof(*reclaim));
 
-    if (reclaim != NULL) {
-        reclaim->database = database;
-        reclaim->meter = meter;
-    }
+    reclaim->database = database;
+    reclaim->meter = meter;
     return reclaim;
 }
 

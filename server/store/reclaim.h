@@ -9,7 +9,7 @@
 
 struct reclaim;
 
-/* The database and the meter must outlive the result. Returns NULL if out of memory. */
+/* The database and the meter must outlive the result. */
 struct reclaim *reclaim_new(struct database *database, struct meter *meter);
 
 /* Stops the work and waits for its thread. `reclaim` may be NULL. */

@@ -17,6 +17,7 @@
 
 #include "common/base/check.h"
 #include "common/base/limits.h"
+#include "common/base/memory.h"
 
 #define PAGE_BYTES         8192u
 #define CACHE_BYTES_MIN    (1u * MIB)
@@ -210,26 +211,24 @@ static size_t bytes_for(size_t pages_max)
     return pages_max * PAGE_BYTES + directory_len_for(pages_max) * sizeof(uint32_t);
 }
 
-enum err row_cache_init(struct row_cache *cache, size_t bytes_max)
+void row_cache_init(struct row_cache *cache, size_t bytes_max)
 {
     size_t pages_max = (bytes_max < CACHE_BYTES_MIN ? CACHE_BYTES_MIN : bytes_max) / PAGE_BYTES;
     void *pages = MAP_FAILED;
 
-    *cache = (struct row_cache){.pages = NULL};
     while (pages == MAP_FAILED && pages_max > 0) {
         pages = mmap(NULL, bytes_for(pages_max), PROT_READ | PROT_WRITE,
                      MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
         pages_max /= pages == MAP_FAILED ? 2 : 1;
     }
     if (pages == MAP_FAILED) {
-        return ERR_MEMORY;
+        memory_exhausted();
     }
     *cache = (struct row_cache){.pages = pages,
                                 .pages_used = 1,
                                 .pages_max = pages_max,
                                 .directory_len_max = directory_len_for(pages_max)};
     cache->directory = (uint32_t *)(void *)(cache->pages + pages_max * PAGE_BYTES);
-    return ERR_OK;
 }
 
 void row_cache_done(struct row_cache *cache)

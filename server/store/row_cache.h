@@ -31,8 +31,8 @@ struct row_cache {
 };
 
 /* Creates a cache that can grow to bytes_max. Values below 1 MiB count as 1 MiB. The cache is made smaller if there is
- * not enough address space. Fails with ERR_MEMORY if not even one page is available. */
-enum err row_cache_init(struct row_cache *cache, size_t bytes_max);
+ * not enough address space. */
+void row_cache_init(struct row_cache *cache, size_t bytes_max);
 
 /* Frees the cache. Accepts a zeroed struct. */
 void row_cache_done(struct row_cache *cache);

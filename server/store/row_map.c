@@ -23,6 +23,7 @@
 
 #include "common/base/check.h"
 #include "common/base/clock.h"
+#include "common/base/scope.h"
 
 #define CHUNK_BYTES (64u * KIB)
 #define SLOTS_MIN   256u
@@ -94,16 +95,12 @@ static bool is_large(size_t value_len)
 
 /* ---- memory ---- */
 
-/* Returns NULL if there is no memory. */
 static void *cut(struct row_map *map, size_t bytes)
 {
     bytes = roundup(bytes, _Alignof(struct row));
     if (bytes > map->free_bytes) {
         size_t room = MAX(bytes, CHUNK_BYTES - sizeof(struct chunk));
-        struct chunk *chunk = malloc(sizeof(*chunk) + room);
-        if (chunk == NULL) {
-            return NULL;
-        }
+        struct chunk *chunk = xmalloc(sizeof(*chunk) + room);
         chunk->next = map->chunks;
         map->chunks = chunk;
         map->chunk_bytes += room;
@@ -116,17 +113,11 @@ static void *cut(struct row_map *map, size_t bytes)
 }
 
 /* Doubles the slots. */
-static enum err grow(struct row_map *map)
+static void grow(struct row_map *map)
 {
     size_t count = MAX(2 * map->slot_count, SLOTS_MIN);
-    struct slot *slots = calloc(count, sizeof(*slots));
-    struct row **rows =
-        slots != NULL ? reallocarray(map->rows, count / 2, sizeof(struct row *)) : NULL;
+    struct slot *slots = xcalloc(count, sizeof(*slots));
 
-    if (rows == NULL) {
-        free(slots);
-        return ERR_MEMORY;
-    }
     for (size_t i = 0; i < map->slot_count; i++) {
         if (map->slots[i].number == 0) {
             continue;
@@ -140,23 +131,16 @@ static enum err grow(struct row_map *map)
     free(map->slots);
     map->slots = slots;
     map->slot_count = count;
-    map->rows = rows;
-    return ERR_OK;
+    map->rows = xreallocarray(map->rows, count / 2, sizeof(struct row *));
 }
 
 struct row_map *row_map_new(void)
 {
-    struct row_map *map = calloc(1, sizeof(*map));
+    struct row_map *map = xcalloc(1, sizeof(*map));
 
-    if (map == NULL) {
-        return NULL;
-    }
     map->seed = clock_monotonic_ns();
     map->large = omap_new();
-    if (map->large == NULL || grow(map) != ERR_OK) {
-        row_map_free(map);
-        return NULL;
-    }
+    grow(map);
     return map;
 }
 
@@ -209,15 +193,14 @@ static void show(struct row_map *map, struct row *row)
     row->is_hidden = false;
 }
 
-/* Returns the row with this key, which is then not hidden. If there is none, adds one with room for a value of room_bytes. Returns NULL if there
- * is no memory. */
+/* Returns the row with this key, which is then not hidden. If there is none, adds one with room for a value of room_bytes. */
 static struct row *find_or_add(struct row_map *map, const void *key, size_t key_len,
                                size_t room_bytes)
 {
     uint32_t hash = hash_of(map, key, key_len);
 
-    if (map->count == map->slot_count / 2 && grow(map) != ERR_OK) {
-        return NULL;
+    if (map->count == map->slot_count / 2) {
+        grow(map);
     }
     struct slot *slot = find_slot(map, hash, key, key_len);
     if (slot->number != 0) {
@@ -225,9 +208,6 @@ static struct row *find_or_add(struct row_map *map, const void *key, size_t key_
         return map->rows[slot->number - 1];
     }
     struct row *row = cut(map, sizeof(*row) + key_len + room_bytes);
-    if (row == NULL) {
-        return NULL;
-    }
     *row = (struct row){.entry = {.key = row->key, .key_len = key_len},
                         .room = row->key + key_len,
                         .room_bytes = (uint32_t)room_bytes};
@@ -255,32 +235,22 @@ static void point_to(struct row *row, const uint8_t *value, size_t value_len)
 }
 
 /* Makes the row with this key point to a large value. The caller must put that entry into map->large. */
-static enum err put_large(struct row_map *map, const struct omap_entry *entry)
+static void put_large(struct row_map *map, const struct omap_entry *entry)
 {
     struct row *row = find_or_add(map, entry->key, entry->key_len, /* room_bytes */ 0);
 
-    if (row == NULL) {
-        return ERR_MEMORY;
-    }
     point_to(row, entry->value, entry->value_len);
-    return ERR_OK;
 }
 
-static enum err put_small(struct row_map *map, const void *key, size_t key_len, const void *value,
-                          size_t value_len)
+static void put_small(struct row_map *map, const void *key, size_t key_len, const void *value,
+                      size_t value_len)
 {
     struct row *row = find_or_add(map, key, key_len, value_len);
 
-    if (row == NULL) {
-        return ERR_MEMORY;
-    }
     if (value_len > row->room_bytes) {
         /* The old room is lost, so a value that keeps growing must not move each time. */
         row->room_bytes = (uint32_t)MAX(value_len, MIN(2 * row->room_bytes, LARGE_VALUE_BYTES));
         row->room = cut(map, row->room_bytes);
-        if (row->room == NULL) {
-            return ERR_MEMORY;
-        }
     }
     if (value_len != 0) {
         memmove(row->room, value, value_len);
@@ -289,17 +259,17 @@ static enum err put_small(struct row_map *map, const void *key, size_t key_len, 
         omap_remove(map->large, key, key_len);
     }
     point_to(row, value != NULL ? row->room : NULL, value_len);
-    return ERR_OK;
 }
 
-enum err row_map_put(struct row_map *map, const void *key, size_t key_len, const void *value,
-                     size_t value_len)
+void row_map_put(struct row_map *map, const void *key, size_t key_len, const void *value,
+                 size_t value_len)
 {
     if (!is_large(value_len)) {
-        return put_small(map, key, key_len, value, value_len);
+        put_small(map, key, key_len, value, value_len);
+        return;
     }
-    enum err err = omap_put(map->large, key, key_len, value, value_len);
-    return err != ERR_OK ? err : put_large(map, omap_get(map->large, key, key_len));
+    omap_put(map->large, key, key_len, value, value_len);
+    put_large(map, omap_get(map->large, key, key_len));
 }
 
 void row_map_hide(struct row_map *map, const void *key, size_t key_len)
@@ -315,17 +285,16 @@ void row_map_hide(struct row_map *map, const void *key, size_t key_len)
     row->is_hidden = true;
 }
 
-enum err row_map_take(struct row_map *map, struct omap *rows)
+void row_map_take(struct row_map *map, struct omap *rows)
 {
     const struct omap_entry *next = NULL;
 
     for (const struct omap_entry *entry = omap_seek(rows, NULL, 0); entry != NULL; entry = next) {
         bool stays = is_large(entry->value_len);
-        enum err err =
-            stays ? put_large(map, entry)
-                  : put_small(map, entry->key, entry->key_len, entry->value, entry->value_len);
-        if (err != ERR_OK) {
-            return err;
+        if (stays) {
+            put_large(map, entry);
+        } else {
+            put_small(map, entry->key, entry->key_len, entry->value, entry->value_len);
         }
         next = omap_next(rows, entry);
         if (!stays) {
@@ -335,7 +304,6 @@ enum err row_map_take(struct row_map *map, struct omap *rows)
     if (omap_count(rows) != 0) {
         omap_take(map->large, rows);
     }
-    return ERR_OK;
 }
 
 const struct omap_entry *row_map_get(const struct row_map *map, const void *key, size_t key_len)
@@ -420,27 +388,23 @@ static int compare_sort_keys(const void *a, const void *b)
 
 const struct omap_entry **row_map_sorted(const struct row_map *map, size_t *out_count)
 {
-    struct sort_key *keys = reallocarray(NULL, map->count + 1, sizeof(*keys));
-    const struct omap_entry **sorted =
-        keys != NULL ? reallocarray(NULL, map->count + 1, sizeof(struct omap_entry *)) : NULL;
+    AUTO_FREE struct sort_key *keys = xreallocarray(NULL, map->count, sizeof(*keys));
+    const struct omap_entry **sorted = xreallocarray(NULL, map->count, sizeof(struct omap_entry *));
     size_t count = 0;
 
-    if (sorted != NULL) {
-        for (size_t i = 0; i < map->count; i++) {
-            const struct row *row = map->rows[i];
-            uint8_t head[sizeof(keys->head)] = {0};
-            if (row->is_hidden) {
-                continue;
-            }
-            memcpy(head, row->key, MIN(row->entry.key_len, sizeof(head)));
-            keys[count++] = (struct sort_key){{omap_word(head), omap_word(head + 8)}, &row->entry};
+    for (size_t i = 0; i < map->count; i++) {
+        const struct row *row = map->rows[i];
+        uint8_t head[sizeof(keys->head)] = {0};
+        if (row->is_hidden) {
+            continue;
         }
-        qsort(keys, count, sizeof(*keys), compare_sort_keys);
-        for (size_t i = 0; i < count; i++) {
-            sorted[i] = keys[i].entry;
-        }
+        memcpy(head, row->key, MIN(row->entry.key_len, sizeof(head)));
+        keys[count++] = (struct sort_key){{omap_word(head), omap_word(head + 8)}, &row->entry};
     }
-    free(keys);
+    qsort(keys, count, sizeof(*keys), compare_sort_keys);
+    for (size_t i = 0; i < count; i++) {
+        sorted[i] = keys[i].entry;
+    }
     *out_count = count;
     return sorted;
 }

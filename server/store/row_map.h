@@ -21,21 +21,20 @@
 
 struct row_map;
 
-/* Returns NULL if there is no memory. */
 struct row_map *row_map_new(void);
 
 /* `map` may be NULL. */
 void row_map_free(struct row_map *map);
 
-/* Copies the key and the value. A NULL value stores a tombstone. After ERR_MEMORY the map may only be freed. */
-enum err row_map_put(struct row_map *map, const void *key, size_t key_len, const void *value,
-                     size_t value_len);
+/* Copies the key and the value. A NULL value stores a tombstone. */
+void row_map_put(struct row_map *map, const void *key, size_t key_len, const void *value,
+                 size_t value_len);
 
 /* Hides the tombstone with this key from scans and from row_map_sorted, until the row is written again. */
 void row_map_hide(struct row_map *map, const void *key, size_t key_len);
 
-/* Moves all entries of `rows` into the map, and copies no large value. Fails like row_map_put. */
-enum err row_map_take(struct row_map *map, struct omap *rows);
+/* Moves all entries of `rows` into the map, and copies no large value. */
+void row_map_take(struct row_map *map, struct omap *rows);
 
 /* Returns the row with this key, which may be a tombstone, or NULL. A row lives as long as the map. Its value is valid
  * until the row is written again. */
@@ -52,8 +51,7 @@ size_t row_map_count(const struct row_map *map);
 /* Returns a row by its number, which is below row_map_count. The numbers say nothing about the order of the keys. */
 const struct omap_entry *row_map_at(const struct row_map *map, size_t number);
 
-/* Returns the rows that are not hidden, in the order of their keys, as an array that the caller frees. Returns NULL if
- * there is no memory. */
+/* Returns the rows that are not hidden, in the order of their keys, as an array that the caller frees. */
 const struct omap_entry **row_map_sorted(const struct row_map *map, size_t *out_count);
 
 /* Return the memory of the whole map, and of its large values, which is 0 if it has none. */

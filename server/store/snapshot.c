@@ -84,7 +84,8 @@ static int add_file(void *arg, int dir_fd, const char *name)
         return ERR_SNAPSHOT_FULL;
     }
     (void)snprintf(file.name, sizeof(file.name), "%s", name);
-    return (int)ARRAY_APPEND(files, file);
+    ARRAY_APPEND(files, file);
+    return ERR_OK;
 }
 
 enum err snapshot_list(const char *dir, struct snapshot *out)
@@ -232,7 +233,7 @@ enum err snapshot_install(const char *data, bool *out_installing, struct buffer 
         err = disk_err(disk_remove_dir(path_of(data, "incoming").text));
     }
     if (err != ERR_OK) {
-        (void)buffer_printf(error, "cannot install the snapshot in %s: %s", data, err_text(err));
+        buffer_printf(error, "cannot install the snapshot in %s: %s", data, err_text(err));
     }
     return err;
 }

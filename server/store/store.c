@@ -84,15 +84,6 @@ struct store {
 
 /* ---- The rows ---- */
 
-static void copy_out(struct buffer *out, const void *value, size_t value_len)
-{
-    enum err err = buffer_append(out, value, value_len);
-
-    if (err != ERR_OK) {
-        store_die("read_failed", err_text(err));
-    }
-}
-
 static void note_cold_row(struct store *store)
 {
     store->has_cold_rows = true;
@@ -107,7 +98,7 @@ static bool row_get_below(struct store *store, const void *key, size_t key_len, 
     const uint8_t *value = row_cache_get(&store->cache, key, key_len, &value_len);
 
     if (value != NULL) {
-        copy_out(out, value, value_len);
+        store_copy_row(out, value, value_len);
         return true;
     }
     uint64_t failed_before = database_failed_reads();
@@ -134,7 +125,7 @@ static bool row_get(void *context, const void *key, size_t key_len, struct buffe
     if (entry->deleted) {
         return false;
     }
-    copy_out(out, entry->value, entry->value_len);
+    store_copy_row(out, entry->value, entry->value_len);
     return true;
 }
 
@@ -184,21 +175,12 @@ static bool row_is_cached(void *context, const void *key, size_t key_len, size_t
                            : is_row_cached(context, key, key_len);
 }
 
-static void check_applied(enum err err)
-{
-    if (err != ERR_OK) {
-        /* The entry is only half applied, so the process must stop. The log still has the whole entry. */
-        store_die("apply_failed", err_text(err));
-    }
-}
-
 static void row_put(void *context, const void *key, size_t key_len, const void *value,
                     size_t value_len)
 {
     struct store *store = context;
 
-    check_applied(
-        row_map_put(store->overlay.active, key, key_len, value != NULL ? value : "", value_len));
+    row_map_put(store->overlay.active, key, key_len, value != NULL ? value : "", value_len);
     key_cache_update(&store->keys, key, key_len, /* is_live */ true);
 }
 
@@ -227,7 +209,7 @@ static void row_remove(void *context, const void *key, size_t key_len)
     struct store *store = context;
     bool covers_nothing = is_only_active(store, key, key_len);
 
-    check_applied(row_map_put(store->overlay.active, key, key_len, NULL, 0));
+    row_map_put(store->overlay.active, key, key_len, NULL, 0);
     key_cache_update(&store->keys, key, key_len, /* is_live */ false);
     if (covers_nothing) {
         row_map_hide(store->overlay.active, key, key_len);
@@ -248,7 +230,7 @@ static void row_take(void *context, struct omap *rows)
             key_cache_update(&store->keys, row->key, row->key_len, /* is_live */ true);
         }
     }
-    check_applied(row_map_take(store->overlay.active, rows));
+    row_map_take(store->overlay.active, rows);
 }
 
 typedef bool row_fn(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
@@ -447,10 +429,7 @@ bool store_is_flushing(const struct store *store)
 static void freeze(struct store *store)
 {
     if (row_map_count(store->overlay.active) > 0) {
-        enum err err = overlay_freeze(&store->overlay);
-        if (err != ERR_OK) {
-            store_die("freeze_failed", err_text(err));
-        }
+        overlay_freeze(&store->overlay);
     }
 }
 
@@ -587,10 +566,7 @@ enum err store_checkpoint_start(struct store *store, const char *dir)
     if (store->checkpoint != CHECKPOINT_NONE) {
         return ERR_BUSY;
     }
-    store->checkpoint_dir = strdup(dir);
-    if (store->checkpoint_dir == NULL) {
-        return ERR_MEMORY;
-    }
+    store->checkpoint_dir = xstrdup(dir);
     advance(store);
     /* Freeze the active map now, so that the checkpoint includes no log entry applied after this call. The store thread
      * might still be writing the previous map. */
@@ -663,18 +639,12 @@ static void store_free(struct store *store)
 static enum err start(struct store *store, const struct store_options *options,
                       struct buffer *error)
 {
-    enum err err = database_open(options, &store->database, error);
-
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(database_open(options, &store->database, error));
     store->meter = meter_new(options, store->database);
-    store->reclaim = store->meter != NULL ? reclaim_new(store->database, store->meter) : NULL;
-    err = store->reclaim != NULL
-              ? store_thread_open(options, store->database, store->meter, &store->thread)
-              : ERR_MEMORY;
+    store->reclaim = reclaim_new(store->database, store->meter);
+    enum err err = store_thread_open(options, store->database, store->meter, &store->thread);
     if (err != ERR_OK) {
-        (void)buffer_printf(error, "cannot start the store thread: %s", err_text(err));
+        buffer_printf(error, "cannot start the store thread: %s", err_text(err));
         return err;
     }
     store->flush_bytes = database_flush_bytes(store->database);
@@ -689,31 +659,29 @@ static enum err start(struct store *store, const struct store_options *options,
 
 enum err store_open(const struct store_options *options, struct store **out, struct buffer *error)
 {
-    struct store *store = calloc(1, sizeof(*store));
+    struct store *store = xcalloc(1, sizeof(*store));
     sigset_t all;
     sigset_t before;
-    enum err err = ERR_MEMORY;
 
-    if (store == NULL || overlay_init(&store->overlay) != ERR_OK ||
-        row_cache_init(&store->cache, options->row_cache_bytes) != ERR_OK) {
-        (void)buffer_printf(error, "cannot open the store: %s", err_text(err));
-    } else {
-        store->read_only = options->read_only;
-        store->give_up = options->give_up;
-        store->wake = options->wake;
-        store->wake_arg = options->wake_arg;
-        /* Block all signals while RocksDB creates its threads. They inherit the mask, so only the main thread receives
-         * signals. */
-        (void)sigfillset(&all);
-        CHECK_OP(pthread_sigmask(SIG_SETMASK, &all, &before), ==, 0);
-        err = start(store, options, error);
-        CHECK_OP(pthread_sigmask(SIG_SETMASK, &before, NULL), ==, 0);
-    }
-    if (err != ERR_OK && store != NULL) {
+    overlay_init(&store->overlay);
+    row_cache_init(&store->cache, options->row_cache_bytes);
+    store->read_only = options->read_only;
+    store->give_up = options->give_up;
+    store->wake = options->wake;
+    store->wake_arg = options->wake_arg;
+    /* Block all signals while RocksDB creates its threads. They inherit the mask, so only the main thread receives
+     * signals. */
+    (void)sigfillset(&all);
+    CHECK_OP(pthread_sigmask(SIG_SETMASK, &all, &before), ==, 0);
+    enum err err = start(store, options, error);
+    CHECK_OP(pthread_sigmask(SIG_SETMASK, &before, NULL), ==, 0);
+    if (err != ERR_OK) {
         store_free(store);
+        *out = NULL;
+        return err;
     }
-    *out = err == ERR_OK ? store : NULL;
-    return err;
+    *out = store;
+    return ERR_OK;
 }
 
 /* Makes all rows durable. Call after store_thread_begin_close, while there is no job. */

@@ -84,8 +84,7 @@ bool store_get_persisted(const struct store *store, const void *key, size_t key_
 /* Starts a checkpoint in `dir`. The checkpoint has all current rows, including the applied index. Call between two
  * log entries. The directory must not exist. Its parent must exist on the store's file system, because files are
  * hard-linked. The caller is allowed to apply log entries meanwhile. `wake` is called when the checkpoint ends. Fails
- * with ERR_BUSY if an earlier checkpoint is still running or has not been polled. Can also fail with ERR_NO_SPACE or
- * ERR_MEMORY. */
+ * with ERR_BUSY if an earlier checkpoint is still running or has not been polled. Can also fail with ERR_NO_SPACE. */
 enum err store_checkpoint_start(struct store *store, const char *dir);
 
 /* Returns true once, when the checkpoint has ended, and stores the result in *out_err. Call between two entries. With

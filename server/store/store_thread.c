@@ -286,12 +286,9 @@ static void thread_free(struct store_thread *thread)
 enum err store_thread_open(const struct store_options *options, struct database *database,
                            struct meter *meter, struct store_thread **out)
 {
-    struct store_thread *thread = malloc(sizeof(*thread));
+    struct store_thread *thread = xmalloc(sizeof(*thread));
 
     *out = NULL;
-    if (thread == NULL) {
-        return ERR_MEMORY;
-    }
     *thread = (struct store_thread){
         .database = database,
         .meter = meter,

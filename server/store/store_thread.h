@@ -30,8 +30,8 @@ struct store_result {
     enum err err;    /* of the first step that has failed */
 };
 
-/* Starts the thread on an open database. The thread also keeps the meter current. Both must outlive the thread. Can
- * fail with ERR_MEMORY. */
+/* Starts the thread on an open database. The thread also keeps the meter current. Both must outlive the thread.
+ * Fails with ERR_MEMORY if the system has no thread left. */
 enum err store_thread_open(const struct store_options *options, struct database *database,
                            struct meter *meter, struct store_thread **out);
 

@@ -66,14 +66,12 @@ static void *run(void *arg)
     struct store_warm *warm = arg;
 
     (void)pthread_setname_np(pthread_self(), "warm");
-    warm->bytes = malloc(STEP_BYTES);
-    if (warm->bytes != NULL) {
-        /* Table files first, then the blob files with the large values. */
-        warm->extension = ".sst";
-        (void)disk_for_each(warm->dir, read_file, warm);
-        warm->extension = ".blob";
-        (void)disk_for_each(warm->dir, read_file, warm);
-    }
+    warm->bytes = xmalloc(STEP_BYTES);
+    /* Table files first, then the blob files with the large values. */
+    warm->extension = ".sst";
+    (void)disk_for_each(warm->dir, read_file, warm);
+    warm->extension = ".blob";
+    (void)disk_for_each(warm->dir, read_file, warm);
     free(warm->bytes);
     return NULL;
 }
@@ -81,11 +79,8 @@ static void *run(void *arg)
 struct store_warm *store_warm_begin(const char *dir)
 {
     long pages = sysconf(_SC_AVPHYS_PAGES);
-    struct store_warm *warm = calloc(1, sizeof(*warm) + strlen(dir) + 1);
+    struct store_warm *warm = xcalloc(1, sizeof(*warm) + strlen(dir) + 1);
 
-    if (warm == NULL) {
-        return NULL;
-    }
     memcpy(warm->dir, dir, strlen(dir) + 1);
     warm->left = pages > 0 ? (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE) / 2 : 0;
     CHECK_OP(sem_init(&warm->stop, /* between processes */ 0, 0), ==, 0);

@@ -53,16 +53,17 @@ static enum err add_id(struct zk_client *zk, const char *scheme, const void *id,
 }
 
 /* `address` is HOST:PORT, [HOST]:PORT or "unix". A client on a unix socket gets the id 127.0.0.1. */
-enum err zk_auth_begin(struct zk_client *zk, const char *address)
+void zk_auth_begin(struct zk_client *zk, const char *address)
 {
     const char *colon = strrchr(address, ':');
+    const char *host = colon != NULL ? address : "127.0.0.1";
+    size_t len = colon != NULL ? (size_t)(colon - address) : strlen(host);
 
-    if (colon == NULL) {
-        return add_id(zk, "ip", "127.0.0.1", strlen("127.0.0.1"));
+    if (len > 2 && host[0] == '[') {
+        host++;
+        len -= 2;
     }
-    size_t len = (size_t)(colon - address);
-    return len > 2 && address[0] == '[' ? add_id(zk, "ip", address + 1, len - 2)
-                                        : add_id(zk, "ip", address, len);
+    CHECK(add_id(zk, "ip", host, len) == ERR_OK); /* The first id always fits. */
 }
 
 /* Computes USER:BASE64(SHA1(proof)), like ZooKeeper's DigestAuthenticationProvider.generateDigest. */
@@ -75,15 +76,13 @@ static enum err digest_of(const struct jute_bytes *proof, struct buffer *out)
     unsigned hash_len = 0;
 
     if (EVP_Digest(proof->data, proof->len, hash, &hash_len, EVP_sha1(), NULL) != 1) {
-        return ERR_MEMORY;
+        return ERR_UNSUPPORTED; /* A host's policy may forbid SHA-1. */
     }
     CHECK_OP(hash_len, ==, SHA1_BYTES);
     int text_len = EVP_EncodeBlock(text, hash, (int)hash_len);
-    enum err err = buffer_append(out, proof->data, user_len);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return buffer_printf(out, ":%.*s", text_len, (const char *)text);
+    buffer_append(out, proof->data, user_len);
+    buffer_printf(out, ":%.*s", text_len, (const char *)text);
+    return out->err;
 }
 
 /* Names the client in the audit log. */
@@ -93,8 +92,8 @@ static void set_login(struct client *client, const char *scheme, const void *use
 
     buffer_clear(&audit->who);
     buffer_clear(&audit->login);
-    (void)buffer_printf(&audit->login, "%s:", scheme);
-    (void)buffer_append(&audit->login, user, MIN(len, LOGIN_BYTES_MAX));
+    buffer_printf(&audit->login, "%s:", scheme);
+    buffer_append(&audit->login, user, MIN(len, LOGIN_BYTES_MAX));
 }
 
 static enum err add_digest(const struct zk_options *options, struct zk_client *zk,
@@ -135,7 +134,7 @@ void zk_authenticate(struct replica *replica, struct client *client, const struc
     } else if (is_text(&scheme, "digest") && !proof.is_null) {
         err = add_digest(&replica->zk->options, zk_of(client), &proof);
     }
-    if (err == ERR_MALFORMED || err == ERR_MEMORY) {
+    if (err == ERR_MALFORMED || err == ERR_UNSUPPORTED) {
         refusal_log("zk", "client_refused", "client", client->origin.address, err_text(err),
                     "action=closed");
         zk_client_end(replica, client, err_text(err));

@@ -89,17 +89,10 @@ struct zk_address {
 
 static struct zk_address *address_add(struct zk *zk, const char *text, size_t len)
 {
-    struct zk_address *address = calloc(1, sizeof *address + len + 1);
+    struct zk_address *address = xcalloc(1, sizeof *address + len + 1);
 
-    if (address == NULL) {
-        return NULL;
-    }
     memcpy(address->text, text, len);
     HASH_ADD_KEYPTR(hh, zk->addresses, address->text, len, address);
-    if (address->hh.tbl == NULL) {
-        free(address);
-        return NULL;
-    }
     return address;
 }
 
@@ -123,9 +116,8 @@ enum err zk_address_take(struct zk *zk, struct client *client)
         zk->refused++;
         return ERR_LIMIT;
     }
-    address = address != NULL ? address : address_add(zk, text, len);
     if (address == NULL) {
-        return ERR_MEMORY;
+        address = address_add(zk, text, len);
     }
     address->count++;
     zk_of(client)->address = address;

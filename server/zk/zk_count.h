@@ -48,6 +48,6 @@ void zk_count_sent(struct replica *replica, struct client *client, size_t bytes)
 void zk_count_answer(struct replica *replica, struct client *client, int32_t xid, int32_t type,
                      uint64_t arrived_ms);
 /* Counts a new connection against its address. Unix sockets are not counted. Fails with ERR_LIMIT if the address has
- * too many connections, or with ERR_MEMORY. */
+ * too many connections. */
 enum err zk_address_take(struct zk *zk, struct client *client);
 void zk_address_release(struct zk *zk, struct zk_client *client);

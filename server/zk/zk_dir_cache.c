@@ -44,23 +44,16 @@ static void drop(struct zk_dir_cache *dir_cache, struct zk_cached_dir *cached)
     free(cached);
 }
 
-/* Adds an empty cache entry for the directory. Returns NULL if out of memory. */
+/* Adds an empty cache entry for the directory. */
 static struct zk_cached_dir *begin(struct replica *replica, const struct node_attr *dir)
 {
     struct zk_dir_cache *dir_cache = &replica->zk->dir_cache;
-    struct zk_cached_dir *cached = calloc(1, sizeof(*cached));
+    struct zk_cached_dir *cached = xcalloc(1, sizeof(*cached));
 
-    if (cached == NULL) {
-        return NULL;
-    }
     cached->ino = dir->ino;
     cached->expected = dir->children;
     cached->used_ms = replica->now_ms;
     HASH_ADD(hh, dir_cache->by_ino, ino, sizeof(cached->ino), cached);
-    if (cached->hh.tbl == NULL) {
-        free(cached);
-        return NULL;
-    }
     zk_packed_init(&cached->packed, &dir_cache->memory);
     TAILQ_INSERT_TAIL(&dir_cache->loading, cached, link);
     return cached;
@@ -181,11 +174,13 @@ static void apply_step(struct zk_dir_cache *dir_cache, const struct zk_name_step
     if (cached == NULL || cookie > cached->cookie) {
         return; /* The directory is not cached, or loading has not reached this name yet. */
     }
-    enum err err =
-        step->is_added
-            ? zk_packed_add(&cached->packed, cookie, step->name.bytes, step->name.len)
-            : zk_packed_remove(&cached->packed, cookie, step->name.bytes, step->name.len);
-    if (err != ERR_OK || (cached->packed.count == 0 && zk_cached_dir_is_complete(cached))) {
+    if (!step->is_added) {
+        zk_packed_remove(&cached->packed, cookie, step->name.bytes, step->name.len);
+    } else if (zk_packed_add(&cached->packed, cookie, step->name.bytes, step->name.len) != ERR_OK) {
+        drop(dir_cache, cached);
+        return;
+    }
+    if (cached->packed.count == 0 && zk_cached_dir_is_complete(cached)) {
         drop(dir_cache, cached);
     }
 }

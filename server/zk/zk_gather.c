@@ -37,11 +37,10 @@ static enum err begin_data(struct zk_listing *listing, const struct node_attr *n
     if (node->data_bytes + LENGTH_BYTES + ZK_STAT_BYTES > packet->max - at) {
         return ERR_TOO_BIG;
     }
-    enum err err = buffer_append_be32(packet, 0);
+    buffer_append_be32(packet, 0);
     /* Reserve all space now, because copying the data into a larger buffer later would take too long for one iteration. */
-    return err == ERR_OK && buffer_reserve(packet, node->data_bytes + ZK_STAT_BYTES) == NULL
-               ? ERR_MEMORY
-               : err;
+    (void)buffer_reserve(packet, node->data_bytes + ZK_STAT_BYTES);
+    return ERR_OK;
 }
 
 /* Appends the next page of a node's data to the packet. `at` is the offset of the data's length field. After the last
@@ -55,24 +54,21 @@ static enum err gather_data(struct replica *replica, struct zk_listing *listing,
     struct jute_out out = {.buffer = packet};
     size_t data_at = at + LENGTH_BYTES;
     struct node_attr node;
-    enum err err = tree_try_lookup(replica->tree, &address, &who, &node, /* parent */ NULL);
 
-    if (err == ERR_OK && (listing->attempts == 0 || node.ino != listing->node.ino ||
-                          node.azxid != listing->node.azxid)) {
-        err = begin_data(listing, &node, at);
+    TRY(tree_try_lookup(replica->tree, &address, &who, &node, /* parent */ NULL));
+    if (listing->attempts == 0 || node.ino != listing->node.ino ||
+        node.azxid != listing->node.azxid) {
+        TRY(begin_data(listing, &node, at));
     }
-    if (err == ERR_OK) {
-        err = tree_try_read(replica->tree, &address, &who, packet->len - data_at, DATA_BYTES_PAGE,
-                            &node, packet);
-    }
-    if (err == ERR_OK && packet->len - data_at == node.data_bytes) {
+    TRY(tree_try_read(replica->tree, &address, &who, packet->len - data_at, DATA_BYTES_PAGE, &node,
+                      packet));
+    if (packet->len - data_at == node.data_bytes) {
         put_be32(packet->data + at, (uint32_t)node.data_bytes);
         zk_put_stat(replica->tree, &out, &listing->node);
         listing->attempts = 0;
         *out_end = true;
-        err = out.err;
     }
-    return err;
+    return out.err;
 }
 
 static enum err gather_node(struct zk_listing *listing, bool *out_end)
@@ -124,7 +120,7 @@ static enum err fail_part(struct zk_listing *listing, size_t before, enum err er
 {
     struct jute_out out = {.buffer = &listing->packet};
 
-    if (err == ERR_MEMORY || err == ERR_TOO_BIG) {
+    if (err == ERR_TOO_BIG) {
         return err;
     }
     listing->packet.len = before;
@@ -133,7 +129,7 @@ static enum err fail_part(struct zk_listing *listing, size_t before, enum err er
 }
 
 /* Reserves space for this part and the next ones. Otherwise the next part would copy this one into a larger buffer,
- * which takes too long for one iteration. If memory is short, the part that needs it reports the error. */
+ * which takes too long for one iteration. A part that exceeds the maximum reports that itself. */
 static void reserve_parts(struct replica *replica, struct zk_listing *listing)
 {
     struct buffer *packet = &listing->packet;
@@ -179,6 +175,7 @@ static enum err put_data_part(struct replica *replica, struct zk_listing *listin
     }
     if (listing->attempts == 0) {
         zk_put_multi_header(&out, ZK_GET_DATA, false, ZK_OK);
+        TRY(out.err);
     }
     if (is_by_pages) {
         listing->data_part_at = before;
@@ -325,14 +322,15 @@ struct names_page {
     struct zk_listing *listing;
     uint64_t cookie;
     size_t count;
-    enum err err;
 };
 
-static enum err push_dir(struct zk_listing *listing, const struct node_attr *attr)
+static void push_dir(struct zk_listing *listing, const struct node_attr *attr)
 {
     struct dir dir = {.ino = attr->ino};
 
-    return attr->children != 0 ? buffer_append(&listing->dirs, &dir, sizeof dir) : ERR_OK;
+    if (attr->children != 0) {
+        buffer_append(&listing->dirs, &dir, sizeof dir);
+    }
 }
 
 static bool count_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
@@ -347,12 +345,12 @@ static bool count_child(void *arg, const uint8_t *name, size_t name_len, uint64_
     }
     page->count++;
     page->cookie = cookie;
-    page->err = push_dir(page->listing, attr);
-    return page->err == ERR_OK;
+    push_dir(page->listing, attr);
+    return true;
 }
 
 /* Counts names of the directory on top of the stack. */
-static enum err count_page(struct zk_listing *listing)
+static void count_page(struct zk_listing *listing)
 {
     size_t top = listing->dirs.len - sizeof(struct dir);
     struct names_page page = {.listing = listing};
@@ -363,7 +361,7 @@ static enum err count_page(struct zk_listing *listing)
     memcpy(&dir, listing->dirs.data + top, sizeof dir);
     if (dir.cookie == UINT64_MAX) {
         listing->dirs.len = top;
-        return ERR_OK;
+        return;
     }
     enum err err = tree_children(listing->replica->tree, &(struct tree_address){.ino = dir.ino},
                                  &zk_trusted, dir.cookie, count_child, &page, &attr, &is_end);
@@ -373,7 +371,6 @@ static enum err count_page(struct zk_listing *listing)
     memcpy(listing->dirs.data + top, &dir, sizeof dir);
     listing->count += page.count;
     zk_spend(&listing->left, page.count + DIR_COST);
-    return page.err;
 }
 
 static enum err begin_count(struct zk_listing *listing)
@@ -381,30 +378,34 @@ static enum err begin_count(struct zk_listing *listing)
     struct jute_in in = listing->request;
     struct jute_bytes path = zk_path_unescaped(jute_bytes(&in), &listing->path);
     struct node_attr attr;
-    enum err err =
-        in.bad ? ERR_MALFORMED : zk_look_up(listing->replica, listing->client, &path, &attr);
 
-    if (err == ERR_OK) {
-        err = zk_check_acl(listing->replica, listing->client, &attr, ACL_READ);
+    if (in.bad) {
+        return ERR_MALFORMED;
     }
-    if (err == ERR_OK && attr.ino == ROOT_INO) {
+    TRY(zk_look_up(listing->replica, listing->client, &path, &attr));
+    TRY(zk_check_acl(listing->replica, listing->client, &attr, ACL_READ));
+    if (attr.ino == ROOT_INO) {
         /* As in ZooKeeper, the path "/" does not count the root itself, but the empty path does. */
         listing->count = tree_node_count(listing->replica->tree) - (path.len != 0 ? 1 : 0);
-    } else if (err == ERR_OK) {
-        err = push_dir(listing, &attr);
+    } else {
+        push_dir(listing, &attr);
     }
-    return err;
+    return ERR_OK;
 }
 
 static enum err count_descendants(struct zk_listing *listing, bool *out_end)
 {
-    enum err err = listing->has_begun ? ERR_OK : begin_count(listing);
-
-    while (err == ERR_OK && listing->left > 0 && listing->dirs.len != 0) {
-        err = count_page(listing);
+    if (!listing->has_begun) {
+        TRY(begin_count(listing));
     }
-    *out_end = err == ERR_OK && listing->dirs.len == 0;
-    return *out_end ? buffer_append_be32(&listing->packet, (uint32_t)listing->count) : err;
+    while (listing->left > 0 && listing->dirs.len != 0) {
+        count_page(listing);
+    }
+    *out_end = listing->dirs.len == 0;
+    if (*out_end) {
+        buffer_append_be32(&listing->packet, (uint32_t)listing->count);
+    }
+    return ERR_OK;
 }
 
 /* ---- dispatch ---- */

@@ -55,8 +55,8 @@ static size_t stat_bytes(const struct zk_listing *listing)
 }
 
 /* Builds the bytes before and after the names, from the current state. */
-static enum err begin_answer(struct replica *replica, struct zk_listing *listing,
-                             const struct node_attr *dir)
+static void begin_answer(struct replica *replica, struct zk_listing *listing,
+                         const struct node_attr *dir)
 {
     struct jute_out head = zk_header_begin(&listing->packet, listing->call->xid,
                                            zk_shown(replica, listing->client), ZK_OK);
@@ -66,7 +66,6 @@ static enum err begin_answer(struct replica *replica, struct zk_listing *listing
     if (stat_bytes(listing) != 0) {
         zk_put_stat(replica->tree, &trailer, dir);
     }
-    return head.err != ERR_OK || trailer.err != ERR_OK ? ERR_MEMORY : ERR_OK;
 }
 
 /* Sends the start of the answer, now that the size of the names is known. */
@@ -92,11 +91,10 @@ static enum err find_names(struct replica *replica, struct zk_listing *listing,
                            const struct node_attr *dir, size_t *out_bytes, bool *out_is_known)
 {
     const struct zk_cached_dir *cached = NULL;
-    enum err err = ERR_OK;
 
     if (!listing->counts) {
         /* Ask the cache to load the directory, but only on the first attempt. If the cache has no entry for it, count
-         * the names in the tree. The cache drops an entry if the directory is too large or memory runs out. */
+         * the names in the tree. The cache drops an entry if the directory is too large or the cache is full. */
         cached = zk_dir_cache_find(replica, dir, /* may_begin */ listing->awaited != dir->ino);
         listing->counts = cached == NULL;
         listing->awaited = dir->ino;
@@ -105,15 +103,15 @@ static enum err find_names(struct replica *replica, struct zk_listing *listing,
         if (dir->ino != listing->names.ino) {
             listing->names = (struct zk_names){.ino = dir->ino};
         }
-        err = zk_names_read(&listing->names, replica->tree, &listing->left, out_is_known);
+        TRY(zk_names_read(&listing->names, replica->tree, &listing->left, out_is_known));
         *out_bytes = listing->names.bytes;
     } else if (zk_cached_dir_is_complete(cached)) {
-        err = zk_packed_view_open(&cached->packed, &listing->packed);
+        zk_packed_view_open(&cached->packed, &listing->packed);
         *out_bytes = cached->packed.bytes;
         listing->is_packed = true;
         *out_is_known = true;
     }
-    return err;
+    return ERR_OK;
 }
 
 /* Finds the directory and determines the size of its names. Once the size is known, starts the answer from the
@@ -126,25 +124,21 @@ static enum err begin_children(struct replica *replica, struct zk_listing *listi
     struct node_attr dir;
     size_t names_bytes = 0;
     bool is_known = false;
-    enum err err = zk_find_dir(replica, listing->client, &path, &dir);
 
-    if (err == ERR_OK) {
-        err = find_names(replica, listing, &dir, &names_bytes, &is_known);
+    TRY(zk_find_dir(replica, listing->client, &path, &dir));
+    TRY(find_names(replica, listing, &dir, &names_bytes, &is_known));
+    if (!is_known) {
+        return ERR_OK;
     }
-    if (err != ERR_OK || !is_known) {
-        return err;
+    begin_answer(replica, listing, &dir);
+    if (watches) {
+        TRY(zk_watch_add(replica, listing->client, &path, WATCH_CHILD));
     }
-    err = begin_answer(replica, listing, &dir);
-    if (err == ERR_OK && watches) {
-        err = zk_watch_add(replica, listing->client, &path, WATCH_CHILD);
-    }
-    if (err == ERR_OK) {
-        err = send_head(replica, listing, names_bytes);
-    }
+    TRY(send_head(replica, listing, names_bytes));
     if (!listing->is_packed) {
         zk_names_write(&listing->names, replica->tree, &dir, &listing->packet);
     }
-    return err;
+    return ERR_OK;
 }
 
 void zk_listings_changed(struct replica *replica, const struct tree_result *result)
@@ -170,7 +164,8 @@ bool zk_list_defer(struct zk_client *client, const struct buffer *packet)
         return false;
     }
     if (listing->err == ERR_OK) {
-        listing->err = buffer_append(&listing->trailer, packet->data, packet->len);
+        buffer_append(&listing->trailer, packet->data, packet->len);
+        listing->err = listing->trailer.err;
         listing->client->deferred_bytes = listing->trailer.len;
     }
     return true;
@@ -258,7 +253,7 @@ static void answer(struct replica *replica, struct zk_listing *listing, enum err
 
     if (err == ERR_OK) {
         put_be64(listing->packet.data + ZK_HEADER_ZXID_AT, zk_shown(replica, listing->client));
-    } else if (err == ERR_MEMORY || err == ERR_TOO_BIG) {
+    } else if (err == ERR_TOO_BIG) {
         out.err = err;
     } else {
         zk_log_failed_read(replica, listing->client, /* path */ NULL, err);
@@ -282,13 +277,10 @@ static void end(struct replica *replica, struct zk_listing *listing, enum err er
     zk_first_answered(replica, client);
 }
 
-enum err zk_list_begin(struct replica *replica, struct client *client, struct zk_call *call)
+void zk_list_begin(struct replica *replica, struct client *client, struct zk_call *call)
 {
-    struct zk_listing *listing = malloc(sizeof *listing);
+    struct zk_listing *listing = xmalloc(sizeof *listing);
 
-    if (listing == NULL) {
-        return ERR_MEMORY;
-    }
     *listing = (struct zk_listing){
         .replica = replica,
         .client = client,
@@ -298,15 +290,9 @@ enum err zk_list_begin(struct replica *replica, struct client *client, struct zk
         .packet.max = call->type == ZK_MULTI_READ ? ZK_MULTI_READ_BYTES_MAX : INT32_MAX,
         .trailer.max = SEND_QUEUE_BYTES_MAX,
         .names.ino = UINT64_MAX};
-    enum err err = zk_header_begin(&listing->packet, call->xid, /* zxid */ 0, ZK_OK).err;
-    if (err != ERR_OK) {
-        buffer_done(&listing->packet);
-        free(listing);
-        return err;
-    }
+    (void)zk_header_begin(&listing->packet, call->xid, /* zxid */ 0, ZK_OK);
     zk_of(client)->listing = listing;
     TAILQ_INSERT_TAIL(&replica->zk->listings, listing, link);
-    return ERR_OK;
 }
 
 void zk_list_drop(struct zk *zk, struct zk_client *client)

@@ -42,7 +42,7 @@ struct zk_listing {
 };
 
 /* Adds one iteration's worth of data to the answer in listing->packet. Sets *out_end when the answer is complete. After
- * ERR_TOO_BIG or ERR_MEMORY the caller must close the connection. Other errors are sent to the client. */
+ * ERR_TOO_BIG the caller must close the connection. Other errors are sent to the client. */
 enum err zk_gather(struct zk_listing *listing, bool *out_end);
 /* Tries to append the whole answer to `out`. Sets *out_is_long if one iteration was not enough. Fails like zk_gather. */
 enum err zk_gather_at_once(struct replica *replica, struct client *client, int32_t type,

@@ -26,15 +26,16 @@ static bool is_due(struct zk_log_limit *limit, uint64_t now_ms, uint64_t pause_m
     return true;
 }
 
-/* Writes the escaped path of a node. Returns false if the node is gone or memory ran out. */
+/* Writes the escaped path of a node. Returns false if the node is gone. */
 static bool path_text(struct tree *tree, uint64_t ino, struct buffer *out)
 {
-    struct buffer path = {0};
-    bool is_found = tree_path(tree, ino, &path) == ERR_OK &&
-                    text_escape(out, path.data, path.len, /* blanks too */ true) == ERR_OK;
+    AUTO(buffer_done) struct buffer path = {0};
 
-    buffer_done(&path);
-    return is_found;
+    if (tree_path(tree, ino, &path) != ERR_OK) {
+        return false;
+    }
+    text_escape(out, path.data, path.len, /* blanks too */ true);
+    return true;
 }
 
 void zk_log_quota_excess(struct replica *replica, const struct tree_result *result)

@@ -103,14 +103,26 @@ size_t zk_name_len(const uint8_t *name, size_t len)
     return shown;
 }
 
+void zk_put_raw(struct jute_out *out, const void *bytes, size_t len)
+{
+    if (out->err == ERR_OK) {
+        buffer_append(out->buffer, bytes, len);
+        out->err = out->buffer->err;
+    }
+}
+
 static void put_escaped(struct jute_out *out, const uint8_t *name, size_t len)
 {
     for (size_t i = 0; i < len && out->err == ERR_OK;) {
         size_t allowed = allowed_at(name + i, len - i);
         uint8_t escape[3] = {'%', (uint8_t)digits[name[i] >> 4], (uint8_t)digits[name[i] & 15]};
-        out->err = allowed != 0 ? buffer_append(out->buffer, name + i, allowed)
-                                : buffer_append(out->buffer, escape, sizeof(escape));
-        i += allowed != 0 ? allowed : 1;
+        if (allowed != 0) {
+            zk_put_raw(out, name + i, allowed);
+            i += allowed;
+        } else {
+            zk_put_raw(out, escape, sizeof(escape));
+            i++;
+        }
     }
 }
 
@@ -119,8 +131,8 @@ static void put_name(struct jute_out *out, const uint8_t *name, size_t len)
 {
     if (needs_escape(name, len)) {
         put_escaped(out, name, len);
-    } else if (out->err == ERR_OK) {
-        out->err = buffer_append(out->buffer, name, len);
+    } else {
+        zk_put_raw(out, name, len);
     }
 }
 
@@ -152,7 +164,7 @@ void zk_path_put(struct jute_out *out, const uint8_t *path, size_t len)
     jute_put_int(out, 0);
     for (size_t at = 0; at < len && out->err == ERR_OK;) {
         size_t end = name_end(path, len, at + 1); /* start after the slash */
-        out->err = buffer_append_u8(out->buffer, '/');
+        zk_put_raw(out, "/", 1);
         put_name(out, path + at + 1, end - at - 1);
         at = end;
     }
@@ -187,21 +199,17 @@ uint64_t zk_name_cookie(const uint8_t *name, size_t len)
 
 struct jute_bytes zk_path_unescaped(struct jute_bytes path, struct buffer *memory)
 {
-    enum err err = ERR_OK;
-
     if (path.len == 0 || path.data[0] != '/' || memchr(path.data, '%', path.len) == NULL) {
         return path;
     }
     buffer_clear(memory);
-    for (size_t at = 0; at < path.len && err == ERR_OK;) {
+    for (size_t at = 0; at < path.len;) {
         size_t end = name_end(path.data, path.len, at + 1);
         uint8_t scratch[ESCAPED_BYTES_MAX];
         struct node_name name = unescaped_name(path.data + at + 1, end - at - 1, scratch);
-        err = buffer_append_u8(memory, '/');
-        if (err == ERR_OK) {
-            err = buffer_append(memory, name.bytes, name.len);
-        }
+        buffer_append_u8(memory, '/');
+        buffer_append(memory, name.bytes, name.len);
         at = end;
     }
-    return err == ERR_OK ? (struct jute_bytes){.data = memory->data, .len = memory->len} : path;
+    return (struct jute_bytes){.data = memory->data, .len = memory->len};
 }

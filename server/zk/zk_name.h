@@ -17,6 +17,9 @@
 #include "common/base/buffer.h"
 #include "common/wire/jute.h"
 
+/* Writes bytes as they are, without a length prefix. */
+void zk_put_raw(struct jute_out *out, const void *bytes, size_t len);
+
 /* The length of the escaped name. */
 size_t zk_name_len(const uint8_t *name, size_t len);
 
@@ -27,6 +30,5 @@ void zk_path_put(struct jute_out *out, const uint8_t *path, size_t len);
 /* The directory cookie of the node with this escaped name. */
 uint64_t zk_name_cookie(const uint8_t *name, size_t len);
 
-/* Unescapes a client's path. The result is either `path` itself or points into `memory`, which is overwritten. If
- * memory runs out, returns the still escaped `path`, which names no node. */
+/* Unescapes a client's path. The result is either `path` itself or points into `memory`, which is overwritten. */
 struct jute_bytes zk_path_unescaped(struct jute_bytes path, struct buffer *memory);

@@ -25,7 +25,7 @@ void zk_names_write(struct zk_names *names, const struct tree *tree, const struc
                     struct buffer *to);
 
 /* Reads up to *left more names, and subtracts the number read from *left. Sets *out_end when the read is complete.
- * Fails with ERR_MEMORY or ERR_TOO_BIG if a name does not fit into the output buffer. Fails with ERR_STALE if the
+ * Fails with ERR_TOO_BIG if a name does not fit into the output buffer. Fails with ERR_STALE if the
  * directory was removed during a count. */
 enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, bool *out_end);
 

@@ -39,15 +39,12 @@ static size_t memory_of(const struct part *part)
     return sizeof(*part) + part->names.capacity;
 }
 
-/* Creates a part with a copy of `names`. Returns NULL if out of memory. */
+/* Creates a part with a copy of `names`. */
 static struct part *part_new(size_t *memory, const uint8_t *names, size_t len)
 {
-    struct part *part = calloc(1, sizeof(*part));
+    struct part *part = xcalloc(1, sizeof(*part));
 
-    if (part == NULL || buffer_append(&part->names, names, len) != ERR_OK) {
-        free(part);
-        return NULL;
-    }
+    buffer_append(&part->names, names, len);
     part->refs = 1;
     *memory += memory_of(part);
     return part;
@@ -76,21 +73,14 @@ static struct slot *slot_at(const struct zk_packed *packed, size_t at)
     return &packed->slots.items[at];
 }
 
-static enum err insert_slot(struct zk_packed *packed, size_t at, uint64_t first, struct part *part)
+static void insert_slot(struct zk_packed *packed, size_t at, uint64_t first, struct part *part)
 {
     struct slot slot = {.first = first, .part = part};
     size_t following = count_of(packed) - at;
-    enum err err = part != NULL ? ARRAY_APPEND(&packed->slots, slot) : ERR_MEMORY;
 
-    if (err != ERR_OK) {
-        if (part != NULL) {
-            part_unref(packed->memory, part);
-        }
-        return err;
-    }
+    ARRAY_APPEND(&packed->slots, slot);
     memmove(slot_at(packed, at) + 1, slot_at(packed, at), following * sizeof(slot));
     *slot_at(packed, at) = slot;
-    return ERR_OK;
 }
 
 static void remove_slot(struct zk_packed *packed, size_t at)
@@ -118,7 +108,7 @@ static size_t find_slot(const struct zk_packed *packed, uint64_t cookie)
     return low;
 }
 
-/* Returns the slot's part for writing. A shared part is copied first. Returns NULL if out of memory. */
+/* Returns the slot's part for writing. A shared part is copied first. */
 static struct part *writable_part(struct zk_packed *packed, size_t at)
 {
     struct slot *slot = slot_at(packed, at);
@@ -126,10 +116,8 @@ static struct part *writable_part(struct zk_packed *packed, size_t at)
 
     if (copy->refs > 1) {
         copy = part_new(packed->memory, copy->names.data, copy->names.len);
-        if (copy != NULL) {
-            part_unref(packed->memory, slot->part);
-            slot->part = copy;
-        }
+        part_unref(packed->memory, slot->part);
+        slot->part = copy;
     }
     return copy;
 }
@@ -172,30 +160,20 @@ static enum err split(struct zk_packed *packed, size_t slot)
 {
     const struct buffer *names = &slot_at(packed, slot)->part->names;
     uint64_t middle = find_middle(names);
-    struct buffer sides[2] = {{0}, {0}};
-    enum err err = ERR_OK;
+    AUTO(buffer_done) struct buffer lower = {0};
+    AUTO(buffer_done) struct buffer upper = {0};
 
     if (middle == 0) {
         return ERR_TOO_BIG; /* The part is full and cannot be split. */
     }
-    for (size_t at = 0; at < names->len && err == ERR_OK;) {
+    for (size_t at = 0; at < names->len;) {
         struct jute_bytes entry = take_entry(names, &at);
-        err = buffer_append(&sides[cookie_of(&entry) >= middle ? 1 : 0], entry.data, entry.len);
+        buffer_append(cookie_of(&entry) >= middle ? &upper : &lower, entry.data, entry.len);
     }
-    struct part *lower =
-        err == ERR_OK ? part_new(packed->memory, sides[0].data, sides[0].len) : NULL;
-    err = lower == NULL ? ERR_MEMORY
-                        : insert_slot(packed, slot + 1, middle,
-                                      part_new(packed->memory, sides[1].data, sides[1].len));
-    if (err == ERR_OK) {
-        part_unref(packed->memory, slot_at(packed, slot)->part);
-        slot_at(packed, slot)->part = lower;
-    } else if (lower != NULL) {
-        part_unref(packed->memory, lower);
-    }
-    buffer_done(&sides[0]);
-    buffer_done(&sides[1]);
-    return err;
+    part_unref(packed->memory, slot_at(packed, slot)->part);
+    slot_at(packed, slot)->part = part_new(packed->memory, lower.data, lower.len);
+    insert_slot(packed, slot + 1, middle, part_new(packed->memory, upper.data, upper.len));
+    return ERR_OK;
 }
 
 /* Makes room for `bytes` in the part that covers `cookie`. */
@@ -208,19 +186,17 @@ static enum err make_room(struct zk_packed *packed, uint64_t cookie, size_t byte
     if (count != 0 && (len == 0 || len + bytes <= PART_BYTES)) {
         return ERR_OK;
     }
-    return count == 0 || cookie > packed->highest
-               ? insert_slot(packed, count, cookie, part_new(packed->memory, NULL, 0))
-               : split(packed, at);
+    if (count != 0 && cookie <= packed->highest) {
+        return split(packed, at);
+    }
+    insert_slot(packed, count, cookie, part_new(packed->memory, NULL, 0));
+    return ERR_OK;
 }
 
 enum err zk_packed_add(struct zk_packed *packed, uint64_t cookie, const uint8_t *name, size_t len)
 {
-    enum err err = make_room(packed, cookie, LENGTH_BYTES + len);
-    struct part *part = err == ERR_OK ? writable_part(packed, find_slot(packed, cookie)) : NULL;
-
-    if (part == NULL) {
-        return err != ERR_OK ? err : ERR_MEMORY;
-    }
+    TRY(make_room(packed, cookie, LENGTH_BYTES + len));
+    struct part *part = writable_part(packed, find_slot(packed, cookie));
     struct jute_out out = {.buffer = &part->names};
     *packed->memory -= memory_of(part);
     size_t before = part->names.len;
@@ -229,7 +205,7 @@ enum err zk_packed_add(struct zk_packed *packed, uint64_t cookie, const uint8_t 
     packed->bytes += part->names.len - before;
     packed->count++;
     packed->highest = cookie > packed->highest ? cookie : packed->highest;
-    return out.err;
+    return ERR_OK;
 }
 
 /* The offset of an entry, which must exist. */
@@ -251,31 +227,26 @@ static size_t find_entry(const struct buffer *names, const struct buffer *wanted
 }
 
 /* Merges a part with its neighbour if both have become small. */
-static enum err merge(struct zk_packed *packed, size_t at)
+static void merge(struct zk_packed *packed, size_t at)
 {
     size_t low = at != 0 && at + 1 == count_of(packed) ? at - 1 : at;
     struct part *part = slot_at(packed, low)->part;
 
     if (low + 1 == count_of(packed)) {
-        return ERR_OK;
+        return;
     }
     const struct buffer *next = &slot_at(packed, low + 1)->part->names;
     if (part->names.len + next->len > PART_BYTES / 2) {
-        return ERR_OK;
+        return;
     }
     part = writable_part(packed, low);
-    if (part == NULL) {
-        return ERR_MEMORY;
-    }
     *packed->memory -= memory_of(part);
-    enum err err = buffer_append(&part->names, next->data, next->len);
+    buffer_append(&part->names, next->data, next->len);
     *packed->memory += memory_of(part);
     remove_slot(packed, low + 1);
-    return err;
 }
 
-enum err zk_packed_remove(struct zk_packed *packed, uint64_t cookie, const uint8_t *name,
-                          size_t len)
+void zk_packed_remove(struct zk_packed *packed, uint64_t cookie, const uint8_t *name, size_t len)
 {
     struct jute_out wanted = {.buffer = &packed->wanted};
 
@@ -284,16 +255,13 @@ enum err zk_packed_remove(struct zk_packed *packed, uint64_t cookie, const uint8
     struct part *part = writable_part(packed, slot);
     buffer_clear(&packed->wanted);
     zk_name_put(&wanted, name, len);
-    if (part == NULL || wanted.err != ERR_OK) {
-        return ERR_MEMORY;
-    }
     size_t at = find_entry(&part->names, &packed->wanted);
     part->names.len -= packed->wanted.len;
     memmove(part->names.data + at, part->names.data + at + packed->wanted.len,
             part->names.len - at);
     packed->bytes -= packed->wanted.len;
     packed->count--;
-    return merge(packed, slot);
+    merge(packed, slot);
 }
 
 void zk_packed_init(struct zk_packed *packed, size_t *memory)
@@ -317,18 +285,14 @@ static struct part *view_part(const struct zk_packed_view *view, size_t at)
     return view->parts.items[at];
 }
 
-enum err zk_packed_view_open(const struct zk_packed *packed, struct zk_packed_view *out)
+void zk_packed_view_open(const struct zk_packed *packed, struct zk_packed_view *out)
 {
     *out = (struct zk_packed_view){.memory = packed->memory};
     for (size_t i = 0; i < count_of(packed); i++) {
         struct part *part = slot_at(packed, i)->part;
-        if (ARRAY_APPEND(&out->parts, part) != ERR_OK) {
-            zk_packed_view_done(out);
-            return ERR_MEMORY;
-        }
+        ARRAY_APPEND(&out->parts, part);
         part->refs++;
     }
-    return ERR_OK;
 }
 
 const struct buffer *zk_packed_next(struct zk_packed_view *view)

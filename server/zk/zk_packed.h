@@ -30,13 +30,12 @@ void zk_packed_init(struct zk_packed *packed, size_t *memory);
 void zk_packed_done(struct zk_packed *packed);
 
 /* zk_packed_add needs a name that is absent, and zk_packed_remove one that is present. Adding is cheaper in ascending
- * cookie order. After ERR_MEMORY or ERR_TOO_BIG the set is no longer correct. */
+ * cookie order. After ERR_TOO_BIG the set is no longer correct. */
 enum err zk_packed_add(struct zk_packed *packed, uint64_t cookie, const uint8_t *name, size_t len);
-enum err zk_packed_remove(struct zk_packed *packed, uint64_t cookie, const uint8_t *name,
-                          size_t len);
+void zk_packed_remove(struct zk_packed *packed, uint64_t cookie, const uint8_t *name, size_t len);
 
-/* Takes a snapshot, which later changes do not affect. May fail with ERR_MEMORY. */
-enum err zk_packed_view_open(const struct zk_packed *packed, struct zk_packed_view *out);
+/* Takes a snapshot, which later changes do not affect. */
+void zk_packed_view_open(const struct zk_packed *packed, struct zk_packed_view *out);
 /* Returns the next chunk of names, valid until the next call; NULL at the end. */
 const struct buffer *zk_packed_next(struct zk_packed_view *view);
 /* Accepts a zeroed struct. */

@@ -53,7 +53,7 @@ struct zk_report {
     struct replica *replica;
     struct client *client;
     enum zk_report_kind kind;
-    struct zk_text out;     /* the page being written */
+    struct buffer *out;     /* the page being written */
     size_t left;            /* budget left in this iteration; each line costs at least 1 */
     struct zk_client *next; /* next connection to list, or NULL */
     struct zk_watch_cursor cursor;
@@ -71,11 +71,11 @@ static const struct zk_client *next_connection(struct zk_report *report)
 }
 
 /* Writes a path on a line of its own. Mounts can create names with newlines, and clients can watch such paths. */
-static void put_path(struct zk_text *out, const char *indent, const uint8_t *path, size_t len)
+static void put_path(struct buffer *out, const char *indent, const uint8_t *path, size_t len)
 {
-    ZK_PRINT(out, "%s", indent);
-    zk_note(&out->err, text_escape(out->buffer, path, len, /* blanks_too */ false));
-    ZK_PRINT(out, "\n");
+    buffer_printf(out, "%s", indent);
+    text_escape(out, path, len, /* blanks_too */ false);
+    buffer_printf(out, "\n");
 }
 
 /* ---- stat, cons ---- */
@@ -116,18 +116,18 @@ void zk_connections(const struct replica *replica,
     }
 }
 
-static void put_details(const struct zk_connection *connection, struct zk_text *out)
+static void put_details(const struct zk_connection *connection, struct buffer *out)
 {
-    ZK_PRINT(out, ",sid=0x%" PRIx64 ",lop=%s,est=%" PRId64 ",to=%" PRIu32, connection->session,
-             connection->last_operation, connection->established_ms, connection->timeout_ms);
+    buffer_printf(out, ",sid=0x%" PRIx64 ",lop=%s,est=%" PRId64 ",to=%" PRIu32, connection->session,
+                  connection->last_operation, connection->established_ms, connection->timeout_ms);
     if (connection->last_xid >= 0) {
-        ZK_PRINT(out, ",lcxid=0x%" PRIx64, (uint64_t)connection->last_xid);
+        buffer_printf(out, ",lcxid=0x%" PRIx64, (uint64_t)connection->last_xid);
     }
-    ZK_PRINT(out, ",lzxid=0x%" PRIx64 ",lresp=%" PRIu64 ",llat=%" PRIu64, connection->last_zxid,
-             connection->last_answered_ms, connection->last_latency_ms);
-    ZK_PRINT(out, ",minlat=%" PRIu64 ",avglat=%" PRIu64 ",maxlat=%" PRIu64,
-             connection->min_latency_ms, connection->average_latency_ms,
-             connection->max_latency_ms);
+    buffer_printf(out, ",lzxid=0x%" PRIx64 ",lresp=%" PRIu64 ",llat=%" PRIu64,
+                  connection->last_zxid, connection->last_answered_ms, connection->last_latency_ms);
+    buffer_printf(out, ",minlat=%" PRIu64 ",avglat=%" PRIu64 ",maxlat=%" PRIu64,
+                  connection->min_latency_ms, connection->average_latency_ms,
+                  connection->max_latency_ms);
 }
 
 /* Writes the line for the next connection. Like all step functions, returns false if there is nothing left to write. */
@@ -139,13 +139,13 @@ static bool step_connections(struct zk_report *report)
         return false;
     }
     const struct zk_connection connection = describe(zk);
-    ZK_PRINT(&report->out, " /%s[%d](queued=%" PRIu64 ",recved=%" PRIu64 ",sent=%" PRIu64,
-             connection.address, connection.is_read ? 1 : 0, connection.outstanding,
-             connection.received, connection.sent);
+    buffer_printf(report->out, " /%s[%d](queued=%" PRIu64 ",recved=%" PRIu64 ",sent=%" PRIu64,
+                  connection.address, connection.is_read ? 1 : 0, connection.outstanding,
+                  connection.received, connection.sent);
     if (report->kind == REPORT_CONS && connection.session != 0) {
-        put_details(&connection, &report->out);
+        put_details(&connection, report->out);
     }
-    ZK_PRINT(&report->out, ")\n");
+    buffer_printf(report->out, ")\n");
     return true;
 }
 
@@ -163,14 +163,14 @@ static void put_watch(struct zk_report *report, const struct zk_watched *watch)
     report->group = report->cursor.group;
     if (report->kind == REPORT_WCHC) {
         if (is_first) {
-            ZK_PRINT(&report->out, "0x%" PRIx64 "\n", client->session);
+            buffer_printf(report->out, "0x%" PRIx64 "\n", client->session);
         }
-        put_path(&report->out, "\t", watch->path, watch->len);
+        put_path(report->out, "\t", watch->path, watch->len);
     } else {
         if (is_first) {
-            put_path(&report->out, "", watch->path, watch->len);
+            put_path(report->out, "", watch->path, watch->len);
         }
-        ZK_PRINT(&report->out, "\t0x%" PRIx64 "\n", client->session);
+        buffer_printf(report->out, "\t0x%" PRIx64 "\n", client->session);
     }
 }
 
@@ -231,8 +231,8 @@ static bool collect_session(void *arg, const struct tree_session *session)
     if (report->dump.is_leading) {
         expiry.at_ms = known != NULL ? end_of_tick(known->deadline_ms) : 0;
     }
-    report->out.err = ARRAY_APPEND(&report->dump.expiries, expiry);
-    return report->out.err == ERR_OK;
+    ARRAY_APPEND(&report->dump.expiries, expiry);
+    return true;
 }
 
 /* Collects one page of sessions. Returns true after the last. */
@@ -249,7 +249,7 @@ static bool collect_sessions(struct zk_report *report)
         dump->owners += tree_session_ephemerals(tree, expiry_at(dump, i)->session) != 0 ? 1 : 0;
     }
     zk_spend(&report->left, SESSIONS_PAGE);
-    return page.left != 0 && report->out.err == ERR_OK;
+    return page.left != 0;
 }
 
 static void collect_connection(struct zk_report *report, const struct zk_client *zk)
@@ -259,8 +259,8 @@ static void collect_connection(struct zk_report *report, const struct zk_client 
                             .session = zk->client->session,
                             .address = report->dump.addresses.len};
 
-    zk_note(&report->out.err, buffer_append(&report->dump.addresses, address, strlen(address) + 1));
-    zk_note(&report->out.err, ARRAY_APPEND(&report->dump.expiries, expiry));
+    buffer_append(&report->dump.addresses, address, strlen(address) + 1);
+    ARRAY_APPEND(&report->dump.expiries, expiry);
 }
 
 static int compare_expiries(const void *a, const void *b)
@@ -297,7 +297,7 @@ static void begin_sets(struct zk_report *report, const char *title)
     for (size_t i = 0; i < count_of(dump); i += set_size(dump, i)) {
         sets++;
     }
-    ZK_PRINT(&report->out, "%s Sets (%zu)/(%zu):\n", title, sets, count_of(dump));
+    buffer_printf(report->out, "%s Sets (%zu)/(%zu):\n", title, sets, count_of(dump));
 }
 
 /* Returns the next expiry. If that is the first of its set, writes a heading with the date in Java's format. */
@@ -314,7 +314,7 @@ static const struct expiry *next_in_set(struct zk_report *report)
         bool has_date = gmtime_r(&at, &fields) != NULL &&
                         strftime(date, sizeof date, "%a %b %d %H:%M:%S UTC %Y", &fields) != 0;
         dump->set_left = set_size(dump, dump->at);
-        ZK_PRINT(&report->out, "%zu expire at %s:\n", dump->set_left, has_date ? date : "");
+        buffer_printf(report->out, "%zu expire at %s:\n", dump->set_left, has_date ? date : "");
     }
     dump->set_left--;
     return expiry_at(dump, dump->at++);
@@ -326,14 +326,15 @@ static void put_expiry(struct zk_report *report)
 
     if (dump->phase == WRITE_CONNECTIONS) {
         const struct expiry *expiry = next_in_set(report);
-        ZK_PRINT(&report->out, "\tip: /%s sessionId: 0x%" PRIx64 "\n",
-                 (const char *)dump->addresses.data + expiry->address, expiry->session);
+        buffer_printf(report->out, "\tip: /%s sessionId: 0x%" PRIx64 "\n",
+                      (const char *)dump->addresses.data + expiry->address, expiry->session);
     } else if (dump->is_leading) {
         const struct expiry *expiry = next_in_set(report);
-        ZK_PRINT(&report->out, "\t0x%" PRIx64 "\n", expiry->session);
+        buffer_printf(report->out, "\t0x%" PRIx64 "\n", expiry->session);
     } else {
         const struct expiry *expiry = expiry_at(dump, dump->at++);
-        ZK_PRINT(&report->out, "0x%" PRIx64 "\t%" PRIu64 "ms\n", expiry->session, expiry->at_ms);
+        buffer_printf(report->out, "0x%" PRIx64 "\t%" PRIu64 "ms\n", expiry->session,
+                      expiry->at_ms);
     }
 }
 
@@ -342,16 +343,16 @@ static bool put_node(void *arg, uint64_t ino)
     struct zk_report *report = arg;
     struct dump *dump = &report->dump;
 
-    if (report->left == 0 || report->out.err != ERR_OK) {
+    if (report->left == 0) {
         return false;
     }
     zk_spend(&report->left, NODE_COST);
     if (tree_path(report->replica->tree, ino, &dump->path) == ERR_OK) {
         if (!dump->has_head) {
             dump->has_head = true;
-            ZK_PRINT(&report->out, "0x%" PRIx64 ":\n", expiry_at(dump, dump->at)->session);
+            buffer_printf(report->out, "0x%" PRIx64 ":\n", expiry_at(dump, dump->at)->session);
         }
-        put_path(&report->out, "\t", dump->path.data, dump->path.len);
+        put_path(report->out, "\t", dump->path.data, dump->path.len);
     }
     dump->after = ino;
     return true;
@@ -378,17 +379,17 @@ static void next_phase(struct zk_report *report)
     dump->phase++;
     dump->at = 0;
     if (dump->phase == WRITE_SESSIONS && dump->is_leading) {
-        ZK_PRINT(&report->out, "SessionTracker dump:\n");
+        buffer_printf(report->out, "SessionTracker dump:\n");
         begin_sets(report, "Session");
     } else if (dump->phase == WRITE_SESSIONS) {
-        ZK_PRINT(&report->out, "SessionTracker dump:\nGlobal Sessions(%zu):\n", count_of(dump));
+        buffer_printf(report->out, "SessionTracker dump:\nGlobal Sessions(%zu):\n", count_of(dump));
     } else if (dump->phase == WRITE_NODES) {
-        ZK_PRINT(&report->out, "ephemeral nodes dump:\nSessions with Ephemerals (%zu):\n",
-                 dump->owners);
+        buffer_printf(report->out, "ephemeral nodes dump:\nSessions with Ephemerals (%zu):\n",
+                      dump->owners);
     } else if (dump->phase == COLLECT_CONNECTIONS) {
         dump->expiries.count = 0;
     } else {
-        ZK_PRINT(&report->out, "Connections dump:\n");
+        buffer_printf(report->out, "Connections dump:\n");
         begin_sets(report, "Connections");
     }
 }
@@ -437,39 +438,35 @@ static void send_page(struct replica *replica, struct zk_report *report)
                                                                [REPORT_WCHP] = step_watches,
                                                                [REPORT_DUMP] = step_dump};
     struct client *client = report->client;
-    struct buffer page = {0};
+    AUTO(buffer_done) struct buffer page = {0};
     bool has_more = true;
 
-    report->out.buffer = &page;
+    report->out = &page;
     report->left = PAGE_STEPS;
-    while (has_more && report->left > 0 && page.len < PAGE_BYTES && report->out.err == ERR_OK) {
+    while (has_more && report->left > 0 && page.len < PAGE_BYTES) {
         report->left--;
         has_more = steps[report->kind](report);
     }
     if (!has_more && report->kind != REPORT_DUMP) {
-        ZK_PRINT(&report->out, "\n");
+        buffer_printf(report->out, "\n");
     }
     if (!has_more && report->kind == REPORT_STAT) {
-        zk_put_server(replica, &report->out);
+        zk_put_server(replica, report->out);
     }
-    report->out.buffer = NULL;
+    report->out = NULL;
     if (page.len != 0) {
         client_send_bytes(replica, client, page.data, page.len);
     }
-    buffer_done(&page);
-    if (!has_more || report->out.err != ERR_OK) {
+    if (!has_more) {
         report_free(replica, report);
         zk_word_answered(replica, client);
     }
 }
 
-enum err zk_report_begin(struct replica *replica, struct client *client, enum zk_report_kind kind)
+void zk_report_begin(struct replica *replica, struct client *client, enum zk_report_kind kind)
 {
-    struct zk_report *report = malloc(sizeof *report);
+    struct zk_report *report = xmalloc(sizeof *report);
 
-    if (report == NULL) {
-        return ERR_MEMORY;
-    }
     *report = (struct zk_report){.replica = replica,
                                  .client = client,
                                  .kind = kind,
@@ -478,7 +475,6 @@ enum err zk_report_begin(struct replica *replica, struct client *client, enum zk
     zk_cursor_begin(&replica->zk->watches, &report->cursor);
     TAILQ_INSERT_TAIL(&replica->zk->reports, report, link);
     send_page(replica, report);
-    return ERR_OK;
 }
 
 void zk_reports_closed(struct replica *replica, const struct zk_client *zk)

@@ -77,8 +77,7 @@ struct zk_watches {
 };
 
 /* Adds a watch. Ignores a path that is longer than any node's path can be. Fails with ERR_LIMIT if the client has
- * reached ZK_WATCHES_BYTES_MAX, or if all clients together have reached ZK_WATCHES_ALL_BYTES_MAX. Can also fail with
- * ERR_MEMORY. */
+ * reached ZK_WATCHES_BYTES_MAX, or if all clients together have reached ZK_WATCHES_ALL_BYTES_MAX. */
 enum err zk_watch_add(struct replica *replica, struct client *client, const struct jute_bytes *path,
                       unsigned bits);
 /* Like zk_watch_add, but restores a watch after the client has reconnected, perhaps from a different replica. The limit

@@ -6,14 +6,6 @@
 
 #include "server/zk/zk_internal.h"
 
-/* The text of an answer. `err` keeps the first error, so that the caller needs to check only once, at the end. */
-struct zk_text {
-    struct buffer *buffer;
-    enum err err;
-};
-
-#define ZK_PRINT(text, ...) zk_note(&(text)->err, buffer_printf((text)->buffer, __VA_ARGS__))
-
 /* A report is an answer with one line per connection, session or watch. */
 enum zk_report_kind {
     REPORT_NONE,
@@ -25,8 +17,8 @@ enum zk_report_kind {
 };
 
 /* Writes the statistics that `srvr` and `stat` share. */
-void zk_put_server(struct replica *replica, struct zk_text *out);
+void zk_put_server(struct replica *replica, struct buffer *out);
 /* Closes the connection once the whole answer to a four-letter word has been sent. */
 void zk_word_answered(struct replica *replica, struct client *client);
-/* Sends the first page now and the others in later iterations, then closes the connection. May fail with ERR_MEMORY. */
-enum err zk_report_begin(struct replica *replica, struct client *client, enum zk_report_kind kind);
+/* Sends the first page now and the others in later iterations, then closes the connection. */
+void zk_report_begin(struct replica *replica, struct client *client, enum zk_report_kind kind);

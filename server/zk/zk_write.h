@@ -46,13 +46,11 @@ void zk_pieces_assign(struct zk_client *zk, struct zk_call *call);
 /* Drops the long data of a refused call. */
 void zk_pieces_drop(struct replica *replica, struct client *client, const struct zk_call *call);
 
-/* Records that the answer to part `number` of the arriving transaction must include a Stat. Parts are numbered from 0.
- * Can fail with ERR_MEMORY. */
-enum err zk_parts_want_stat(struct zk_client *zk, size_t number);
+/* Records that the answer to part `number` of the arriving transaction must include a Stat. Parts are numbered from 0. */
+void zk_parts_want_stat(struct zk_client *zk, size_t number);
 
 /* Uploads one packet of a split transaction. The packet must not be the last. `op` holds the packet's parts, and `err`
- * is any error found in them. Fails with ERR_MALFORMED if the feature level does not allow split transactions yet. Can
- * also fail with ERR_MEMORY. */
+ * is any error found in them. Fails with ERR_MALFORMED if the feature level does not allow split transactions yet. */
 enum err zk_parts_take(struct replica *replica, struct client *client, const Wire__Op *op,
                        enum err err);
 /* Attaches the uploaded parts of a transaction to `op`, which holds the last parts. `err` is any error found in those
@@ -60,14 +58,14 @@ enum err zk_parts_take(struct replica *replica, struct client *client, const Wir
  * transaction. */
 enum err zk_parts_attach(struct replica *replica, const struct client *client, const Wire__Op *op,
                          enum err err);
-/* Ends the transaction, and drops its upload if the transaction was refused. May fail with ERR_MEMORY. */
+/* Ends the transaction, and drops its upload if the transaction was refused. Fails like zk_propose. */
 enum err zk_parts_done(struct replica *replica, struct client *client, bool is_refused);
 
 /* Proposes the client's next command. If command_change rejects the command as invalid, proposes a RefusedOp with that
- * error instead. `is_checked` means that the changes uploaded by `op` have already passed through command_check_op. Can
- * fail with ERR_MEMORY. */
+ * error instead. `is_checked` means that the changes uploaded by `op` have already passed through command_check_op.
+ * Fails only if command_change rejects the RefusedOp too. */
 enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op, bool is_checked);
-/* Turns a request into a command and proposes it. May fail with ERR_MEMORY. If call->continues is set, only uploads the
+/* Turns a request into a command and proposes it. Fails like zk_propose. If call->continues is set, only uploads the
  * parts of the transaction, and may also fail with ERR_MALFORMED. */
 enum err zk_write(struct replica *replica, struct client *client, const struct zk_call *call,
                   const uint8_t *body, size_t len);

@@ -17,7 +17,7 @@ static void check_round(const struct quorum_servers *servers)
     struct buffer error = {0};
 
     for (size_t i = 0; i < servers->count; i++) {
-        CHECK(quorum_text_put(&text, &servers->server[i]) == ERR_OK);
+        quorum_text_put(&text, &servers->server[i]);
     }
     CHECK_OP(text.len, <=, CONFIG_BYTES_MAX);
     CHECK(quorum_text_read(text.data, text.len, &again, &error) == ERR_OK);

@@ -690,7 +690,7 @@ static void disk_form(struct ensemble *e, struct ensemble_node *node, size_t lea
     for (size_t i = e->count - learners; i < e->count; i++) {
         members.member[i].voter = false;
     }
-    CHECK(raft_members_encode(&members, &bytes) == ERR_OK);
+    raft_members_encode(&members, &bytes);
     struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_MEMBERS, bytes.data, bytes.len);
     CHECK(entry != NULL);
     entry->index = 1;

@@ -186,7 +186,7 @@ void sim_node_soon(struct sim_node *node); /* schedules an iteration to handle n
 
 /* ---- log of a node (sim_save.c) ---- */
 
-enum err sim_save_submit(void *context, const struct log_save *work);
+void sim_save_submit(void *context, const struct log_save *work);
 enum err sim_save_read(void *context, uint64_t index, size_t bytes_max, size_t count_max,
                        struct raft_entry **out, size_t *out_count);
 enum err sim_save_term(void *context, uint64_t index, uint64_t *out_term);

@@ -317,7 +317,7 @@ static void lie_tell(struct sim_node *node, const struct log_save *work)
     sim_at(node->sim, node->sim->now_us, lie_told, lie);
 }
 
-enum err sim_save_submit(void *context, const struct log_save *work)
+void sim_save_submit(void *context, const struct log_save *work)
 {
     struct sim_node *node = context;
     struct sim_save *save = sim_new(sizeof *save);
@@ -338,7 +338,6 @@ enum err sim_save_submit(void *context, const struct log_save *work)
         lie_tell(node, work);
     }
     save_next(node);
-    return ERR_OK;
 }
 
 enum err sim_save_read(void *context, uint64_t index, size_t bytes_max, size_t count_max,
@@ -481,7 +480,7 @@ bool sim_save_open(struct sim_node *node)
 void sim_save_found(struct sim_node *node, const struct replica_identity *identity)
 {
     struct buffer members = {0};
-    CHECK(raft_members_encode(&identity->founders, &members) == ERR_OK);
+    raft_members_encode(&identity->founders, &members);
     struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_MEMBERS, members.data, members.len);
     CHECK(entry != NULL);
     if (node->log_state.last_index != 0) {

@@ -145,7 +145,7 @@ static void admit(struct follower *follower, char letter)
         .entry = raft_entry_new(RAFT_ENTRY_COMMAND, &letter, 1),
     };
     assert_non_null(proposal.entry);
-    assert_ok(proposals_add(follower->replica.proposals, &proposal));
+    proposals_add(follower->replica.proposals, &proposal);
     raft_entry_unref(proposal.entry);
 }
 

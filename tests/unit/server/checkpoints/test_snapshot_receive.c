@@ -113,8 +113,8 @@ static int setup(UNUSED void **state)
     store_fixture_init_at(&local, temp_path("store"));
     store_fixture_open(&local);
     assert_int_equal(uv_loop_init(&loop), 0);
-    assert_ok(snapshots_open(snapshots, &loop, /* replica */ NULL, local.store, /* peers */ NULL,
-                             &(struct scrubber_env){0}));
+    snapshots_open(snapshots, &loop, /* replica */ NULL, local.store, /* peers */ NULL,
+                   &(struct scrubber_env){0});
     snapshots_start(snapshots, /* compacted_index */ 0, /* intact_term */ 0);
     events = snapshots_events(snapshots);
     return 0;
@@ -164,6 +164,26 @@ static void apply_up_to(uint64_t index)
     applied = index;
     snapshots_iteration(snapshots, 1);
     (void)uv_run(&loop, UV_RUN_DEFAULT);
+}
+
+TEST_F(an_offer_of_too_many_files_or_of_a_huge_file_is_refused)
+{
+    static Wire__SnapshotOffer__File *files[SNAPSHOT_FILES_MAX + 1];
+    Wire__SnapshotOffer__File *file = OFFERED("CURRENT", 0);
+    Wire__SnapshotOffer *wanted =
+        WIRE(SnapshotOffer, snapshot_offer, .snapshot = SNAPSHOT, .index = INDEX, .term = 2,
+             .n_files = SNAPSHOT_FILES_MAX + 1, .files = files);
+
+    for (size_t i = 0; i < wanted->n_files; i++) {
+        files[i] = file;
+    }
+    assert_int_equal(events.offer(events.arg, SENDER, wanted), ERR_MALFORMED);
+    wanted->n_files = 1;
+    file->bytes = UINT64_MAX;
+    assert_int_equal(events.offer(events.arg, SENDER, wanted), ERR_MALFORMED);
+    file->bytes = INT64_MAX;
+    assert_ok(events.offer(events.arg, SENDER, wanted));
+    assert_string_equal(reported, "failed");
 }
 
 TEST_F(a_snapshot_that_would_leave_a_gap_before_the_log_is_declined)

@@ -37,7 +37,7 @@ static void add(uint64_t sequence, struct client *client)
     struct proposal proposal = {
         .key = KEY(sequence), .client = client, .call = sequence, .entry = entry};
 
-    assert_ok(proposals_add(proposals, &proposal));
+    proposals_add(proposals, &proposal);
     raft_entry_unref(entry);
 }
 

@@ -24,7 +24,7 @@ FIXTURE(void, setup, teardown);
 /* Adds a session at time 0, with a timeout of 1000 ms. */
 static void add(uint64_t id)
 {
-    assert_ok(sessions_set(sessions, id, 1, 1000, 0));
+    sessions_set(sessions, id, 1, 1000, 0);
 }
 
 static struct session *add_attached(uint64_t id)
@@ -151,8 +151,8 @@ TEST_F(a_session_whose_close_was_proposed_is_not_extended)
     assert_true(sessions_extend(sessions, 1, 100));
     assert_int_equal(expired(1100), 1);
     assert_false(sessions_extend(sessions, 1, 1100));
-    assert_false(sessions_extend(sessions, 2, 1100));    /* There is no session 2. */
-    assert_ok(sessions_set(sessions, 1, 2, 1000, 1200)); /* Attached anew. */
+    assert_false(sessions_extend(sessions, 2, 1100)); /* There is no session 2. */
+    sessions_set(sessions, 1, 2, 1000, 1200);         /* Attached anew. */
     assert_true(sessions_extend(sessions, 1, 1300));
 }
 

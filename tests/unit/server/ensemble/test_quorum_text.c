@@ -64,8 +64,8 @@ TEST(written_members_are_read_back)
         .id = 1, .voter = true, .address = "127.0.0.1:2888", .clients = "127.0.0.1:2181"};
     struct buffer text = {0};
 
-    assert_ok(quorum_text_put(&text, &voter));
-    assert_ok(quorum_text_put(&text, &(struct quorum_server){.id = 300, .address = "[::1]:1"}));
+    quorum_text_put(&text, &voter);
+    quorum_text_put(&text, &(struct quorum_server){.id = 300, .address = "[::1]:1"});
     assert_string_equal((const char *)text.data,
                         "server.1=127.0.0.1:2888:0:participant;127.0.0.1:2181\n"
                         "server.300=[::1]:1:0:observer\n");

@@ -64,7 +64,7 @@ static void append(uint64_t term, int64_t time_ns, uint8_t type, const struct ra
     struct buffer bytes = {0};
 
     if (members != NULL) {
-        assert_ok(raft_members_encode(members, &bytes));
+        raft_members_encode(members, &bytes);
     }
     struct raft_entry *entry = raft_entry_new(type, bytes.data, bytes.len);
     assert_non_null(entry);

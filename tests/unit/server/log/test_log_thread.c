@@ -136,14 +136,13 @@ static void submit(uint64_t first, uint64_t last, uint64_t term)
     for (uint64_t i = first; i <= last; i++) {
         entries[save.entry_count++] = new_entry(i, term, LEN);
     }
-    assert_ok(log_thread_submit(thread, &save));
+    log_thread_submit(thread, &save);
     unref_entries(entries, save.entry_count);
 }
 
 TEST_F(work_is_reported_when_it_is_durable)
 {
-    assert_ok(
-        log_thread_submit(thread, &(struct log_save){.save_term = true, .term = 4, .vote = 2}));
+    log_thread_submit(thread, &(struct log_save){.save_term = true, .term = 4, .vote = 2});
     wait_for_report();
     assert_true(report.term_saved && !report.log_saved);
     assert_int_equal(report.term, 4);
@@ -154,8 +153,7 @@ TEST_F(work_is_reported_when_it_is_durable)
     assert_int_equal(report.entry_term, 4);
     assert_false(report.low_space);
     expect_entries(1, 50, 4, LEN);
-    assert_ok(
-        log_thread_submit(thread, &(struct log_save){.truncate = true, .truncate_index = 41}));
+    log_thread_submit(thread, &(struct log_save){.truncate = true, .truncate_index = 41});
     submit(41, 42, 5);
     wait_for_index(42);
     log_thread_stop(thread);

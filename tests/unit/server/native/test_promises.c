@@ -21,9 +21,7 @@ static size_t interested(struct promises *promises, const uint64_t *inos, size_t
 
 static void grant_ok(struct promises *promises, struct recipient *recipient, uint64_t ino)
 {
-    uint64_t revoked = 0;
-    assert_ok(promise_grant(promises, recipient, ino, ++recipient->last_grant, &revoked));
-    assert_true(revoked == UINT64_MAX);
+    assert_true(promise_grant(promises, recipient, ino, ++recipient->last_grant) == UINT64_MAX);
 }
 
 TEST(a_change_is_sent_once_to_each_holder_of_a_promise)
@@ -69,9 +67,7 @@ TEST(at_the_limit_the_oldest_promise_is_revoked)
         grant_ok(promises, &a, ino);
     }
     grant_ok(promises, &a, 0); /* Renewed: now 1 is the oldest. */
-    uint64_t revoked = 0;
-    assert_ok(promise_grant(promises, &a, PROMISES_PER_SESSION_MAX, ++a.last_grant, &revoked));
-    assert_int_equal(revoked, 1);
+    assert_int_equal(promise_grant(promises, &a, PROMISES_PER_SESSION_MAX, ++a.last_grant), 1);
     assert_int_equal(promises_count(promises), PROMISES_PER_SESSION_MAX);
     promises_drop(promises, &a);
     assert_int_equal(promises_count(promises), 0);

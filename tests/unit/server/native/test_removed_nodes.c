@@ -42,10 +42,9 @@ FIXTURE(struct tree_fixture, setup, teardown);
 /* Creates a file that a mount has cached. Returns its ino. */
 static uint64_t make(struct tree_fixture *fixture, const char *path, const char *data)
 {
-    uint64_t revoked = 0;
     assert_ok(fixture_create(fixture, path, NODE_FILE, data));
     uint64_t ino = fixture_attr(fixture, path).ino;
-    assert_ok(promise_grant(promises, &recipient, ino, 1, &revoked));
+    (void)promise_grant(promises, &recipient, ino, 1);
     return ino;
 }
 

@@ -44,8 +44,8 @@ TEST(a_message_comes_out_unchanged_wherever_its_body_lies)
     outbox_init(&outbox, &all);
     for (size_t from = 0; from < count; from++) {
         for (size_t to = from; to < count; to++) {
-            assert_ok(outbox_add(&outbox, &(struct outgoing){bytes, LONG_BYTES, places[from],
-                                                             places[to] - places[from]}));
+            outbox_add(&outbox, &(struct outgoing){bytes, LONG_BYTES, places[from],
+                                                   places[to] - places[from]});
             expect_all(&outbox, LONG_BYTES);
             assert_int_equal(all.body_bytes + all.own_bytes, 0);
         }
@@ -63,7 +63,7 @@ TEST(only_equal_bodies_are_shared_and_the_last_reader_frees_them)
         bytes[0] ^= i == 0;              /* another head */
         bytes[LONG_BYTES / 2] ^= i == 2; /* another body */
         outbox_init(&outbox[i], &all);
-        assert_ok(outbox_add(&outbox[i], &message));
+        outbox_add(&outbox[i], &message);
     }
     assert_int_equal(all.body_bytes, 2 * message.body_len);
     expect_all(&outbox[2], LONG_BYTES);
@@ -82,7 +82,7 @@ TEST(each_piece_is_a_whole_frame_and_only_the_last_says_so)
 
     fill();
     outbox_init(&outbox, &all);
-    assert_ok(outbox_add(&outbox, &(struct outgoing){bytes, LONG_BYTES, 5, LONG_BYTES - 9}));
+    outbox_add(&outbox, &(struct outgoing){bytes, LONG_BYTES, 5, LONG_BYTES - 9});
     for (size_t at = 0; at < LONG_BYTES; buffer_clear(&out)) {
         struct frame frame = {0};
         ProtobufCMessage *message = NULL;

@@ -27,7 +27,7 @@ TEST(members_are_decoded_as_they_were_encoded)
     members.member[3].address[0] = 0;
     memset(members.member[4].address, 'a', ADDRESS_BYTES_MAX);
     members.member[15].id = UINT64_MAX;
-    assert_ok(raft_members_encode(&members, &bytes));
+    raft_members_encode(&members, &bytes);
     assert_ok(raft_members_decode(bytes.data, bytes.len, &back));
     assert_int_equal(back.count, MEMBERS_MAX);
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
@@ -58,7 +58,7 @@ TEST(malformed_members_are_refused)
     struct raft_members members = ensemble_members(3);
     struct buffer bytes = {0};
 
-    assert_ok(raft_members_encode(&members, &bytes));
+    raft_members_encode(&members, &bytes);
     size_t whole = bytes.len;
     assert_ok(buffer_append_u8(&bytes, 0));
     for (size_t len = 0; len <= bytes.len; len++) {

@@ -27,8 +27,8 @@ static void write_table(struct database *database, uint8_t first, uint8_t last)
 {
     struct row_map *map = row_map_new();
 
-    CHECK(row_map_put(map, &first, 1, "value", 5) == ERR_OK);
-    CHECK(row_map_put(map, &last, 1, "value", 5) == ERR_OK);
+    row_map_put(map, &first, 1, "value", 5);
+    row_map_put(map, &last, 1, "value", 5);
     CHECK(database_write(database, map) == ERR_OK);
     CHECK(database_flush(database, /* wait */ true) == ERR_OK);
     row_map_free(map);

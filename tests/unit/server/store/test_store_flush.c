@@ -100,7 +100,7 @@ static enum err write_version(struct database *database, uint8_t version)
 
     memset(value, version, sizeof(value));
     for (uint8_t key = 0; key < ROWS; key++) {
-        CHECK(row_map_put(map, &key, 1, value, sizeof(value)) == ERR_OK);
+        row_map_put(map, &key, 1, value, sizeof(value));
     }
     enum err err = database_write(database, map);
     row_map_free(map);

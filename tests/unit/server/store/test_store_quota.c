@@ -114,7 +114,7 @@ TEST(a_write_behind_a_blocked_flush_reports_a_busy_disk_and_not_a_full_one)
     assert_ok(database_open(&options, &database, &fixture.value));
     (void)pthread_mutex_lock(&gate);
     while (err == ERR_OK && ++key <= 20) {
-        assert_ok(row_map_put(map, &key, 1, value, sizeof(value)));
+        row_map_put(map, &key, 1, value, sizeof(value));
         err = database_write(database, map);
     }
     (void)pthread_mutex_unlock(&gate);

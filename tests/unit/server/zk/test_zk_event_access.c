@@ -26,7 +26,7 @@ static bool is_notified(struct tree_fixture *fixture, const struct tree_change *
                                  .top = change->ino,
                                  .dir = change->parent};
 
-    assert_ok(zk_auth_begin(&zk, "127.0.0.1:1"));
+    zk_auth_begin(&zk, "127.0.0.1:1");
     bool may_see = zk_may_see_event(&node, &zk);
     buffer_done(&zk.ids);
     return may_see;

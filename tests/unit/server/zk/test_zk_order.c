@@ -5,6 +5,7 @@
  */
 #include "server/clients/client.h"
 #include "server/ensemble/upkeep.h"
+#include "server/zk/zk_auth.h"
 #include "server/zk/zk_internal.h"
 #include "tests/lib/asker.h"
 
@@ -234,6 +235,33 @@ TEST_F(a_transaction_with_a_packet_too_large_for_the_log_is_refused)
 
     send_packet(conn, ASKER_REQUEST(ZK_CREATE, "/a", .data = letters(COMMAND_BYTES_MAX)), false);
     send_packet(conn, ASKER_REQUEST(ZK_DELETE, "/none"), /* is_last */ true);
+    EXPECT_ANSWER(conn, ZK_BAD_ARGUMENTS);
+}
+
+TEST_F(the_further_packets_of_a_refused_transaction_take_no_memory)
+{
+    struct client_conn *conn = asker_new();
+
+    send_packet(conn, ASKER_REQUEST(ZK_CREATE, "/a", .data = letters(COMMAND_BYTES_MAX)), false);
+    send_packet(conn, ASKER_REQUEST(ZK_CREATE2, "/b"), /* is_last */ false);
+    assert_int_equal(zk_of(conn->client)->pieces.stats.len, 0);
+    send_packet(conn, ASKER_REQUEST(ZK_CREATE2, "/c"), /* is_last */ true);
+    EXPECT_ANSWER(conn, ZK_BAD_ARGUMENTS);
+}
+
+/* The transaction lacks its end. A replica that expanded all parts would find that, and answer with another error. */
+TEST_F(a_transaction_is_refused_as_soon_as_its_expanded_acls_exceed_a_command)
+{
+    const size_t id_bytes = ACL_BYTES_MAX / 2;
+    struct client_conn *conn = asker_new();
+
+    assert_ok(zk_auth_add_user(&fixture->replica->zk->options, zk_of(conn->client), "sasl",
+                               letters(id_bytes)));
+    (void)asker_begin(ZK_MULTI);
+    for (size_t i = 0; i <= COMMAND_BYTES_MAX / id_bytes; i++) {
+        PUT_PART(ZK_CREATE, "/a", .scheme = "auth");
+    }
+    assert_ok(asker_send(conn));
     EXPECT_ANSWER(conn, ZK_BAD_ARGUMENTS);
 }
 

@@ -54,8 +54,11 @@ static void flip(size_t number)
     char text[64];
     struct node_name name = name_of(number, text);
 
-    assert_ok((exists[number] ? zk_packed_remove : zk_packed_add)(&packed, tree_cookie(name),
-                                                                  name.bytes, name.len));
+    if (exists[number]) {
+        zk_packed_remove(&packed, tree_cookie(name), name.bytes, name.len);
+    } else {
+        assert_ok(zk_packed_add(&packed, tree_cookie(name), name.bytes, name.len));
+    }
     exists[number] = !exists[number];
 }
 
@@ -91,7 +94,7 @@ static void check_view(size_t view)
 static void reopen_view(size_t view)
 {
     check_view(view);
-    assert_ok(zk_packed_view_open(&packed, &views[view]));
+    zk_packed_view_open(&packed, &views[view]);
     memcpy(in_view[view], exists, NAMES);
 }
 
