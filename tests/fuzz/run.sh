@@ -17,6 +17,8 @@ else
     found=$BUILD/corpus/$name
     set -- -max_total_time="$FUZZ_SECONDS"
 fi
+# No input may cause a huge allocation by claiming a length. A buffer for the largest file has 128 MiB.
+set -- "$@" -malloc_limit_mb=160 -rss_limit_mb=1024
 # Inputs that share a replica leave memory in it, and libFuzzer would scan the heap after each. Leaks still show at the exit.
 [ "$name" != jute ] || set -- "$@" -detect_leaks=0
 mkdir -p "$found"

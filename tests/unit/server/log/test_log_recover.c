@@ -5,6 +5,7 @@
  */
 #include <xxhash.h>
 
+#include "server/log/log_format.h"
 #include "tests/lib/log_fixture.h"
 
 #define SEGMENT_BYTES      (32u * KIB)
@@ -122,6 +123,22 @@ TEST_F(a_changed_bit_in_the_last_group_is_refused)
 {
     save_groups(4);
     expect_each_flip_refused(offset_of(4), offset_of(5));
+}
+
+TEST_F(a_group_that_claims_a_huge_length_is_refused_even_in_a_file_of_that_length)
+{
+    const uint64_t length_at = offset_of(2) + 16;
+    uint8_t length[4];
+    struct log_group group;
+
+    save_groups(4);
+    assert_true(
+        log_group_peek(bytes_of(FIRST_SEGMENT) + offset_of(2), offset_of(2), UINT64_MAX, &group));
+    put_be32(length, UINT32_MAX / SECTOR * SECTOR);
+    overwrite(FIRST_SEGMENT, length_at, length, sizeof length);
+    assert_false(
+        log_group_peek(bytes_of(FIRST_SEGMENT) + offset_of(2), offset_of(2), UINT64_MAX, &group));
+    expect_refused();
 }
 
 #define SPARSE_SECTORS 7u
