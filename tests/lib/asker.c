@@ -89,12 +89,13 @@ static void put_body(const struct asker_request *request)
 {
     struct jute_out *out = &the_fixture->packet_out;
     int32_t type = request->type;
+    bool is_create = type == ZK_CREATE || type == ZK_CREATE2;
 
     asker_put_text(request->path);
-    if (type == ZK_CREATE || type == ZK_SET_DATA) {
+    if (is_create || type == ZK_SET_DATA) {
         asker_put_text(request->data != NULL ? request->data : "");
     }
-    if (type == ZK_CREATE) {
+    if (is_create) {
         jute_put_int(out, /* lines of the ACL */ 1);
         jute_put_int(out, /* all permissions */ 31);
         asker_put_text(request->scheme != NULL ? request->scheme : "world");
