@@ -28,7 +28,7 @@ struct resolve_options {
  * needed. The node need not exist. A name that cannot be looked up counts as no link, so the command's own request fails.
  *
  * Fails with ERR_ACCESS if a link leads out, and with ERR_TOO_MANY_LINKS for a loop; ctl_fail then names the link. Also
- * fails with ERR_NAME_TOO_LONG, ERR_MEMORY and the errors of the connection. An error leaves `out` unchanged. */
+ * fails with ERR_NAME_TOO_LONG and the errors of the connection. An error leaves `out` unchanged. */
 enum err resolve_path(struct ctl *ctl, const struct resolve_options *options, struct buffer *out);
 
 /* Like resolve_path, for today's links. `changes` is true if the command is about to change the tree: a timeout is then
@@ -40,3 +40,28 @@ enum err resolve_argument(struct ctl *ctl, const char *argument, struct buffer *
 
 /* How the running command treats a link at the end of its path (command.follows_link). */
 enum follow resolve_default(const struct ctl *ctl);
+
+/* One argument of resolve_all. The caller sets the first field, and zeroes the rest. */
+struct resolution {
+    const char *argument;
+    enum err err;       /* as resolve_argument would return it */
+    struct buffer path; /* the result, as a C string; empty after an error */
+    uint64_t children;  /* of that node, with `counts_children`; 0 if it cannot be looked up */
+    /* Private. */
+    struct buffer unresolved;
+    bool is_in_mount;
+    struct buffer seen;    /* the paths that were looked up, each with a NUL */
+    struct buffer problem; /* the message for a refused link */
+};
+
+/* Like resolve_argument for each item, but they share their round trips. So each sees the tree as it is before the command
+ * has changed any of them. */
+void resolve_all(struct ctl *ctl, struct resolution *items, size_t count, bool counts_children);
+
+/* True if the removal of `path`, with all that is below it, could change the result of `item`. */
+bool resolution_depends_on(const struct resolution *item, const struct buffer *path);
+
+/* Makes `item` the last resolved argument: sets ctl->path, and lets ctl_fail name its link. */
+void resolution_select(struct ctl *ctl, const struct resolution *item);
+
+void resolution_done(struct resolution *item);
