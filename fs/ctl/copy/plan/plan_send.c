@@ -20,6 +20,9 @@
 #define PIECE_BYTES (256u * KIB) /* The last part of a piece can exceed this. */
 /* Chunks in one batch. Each one that is copied from a history costs several lookups, and has a path of up to 4 KiB. */
 #define BATCH_CHUNKS 200u
+/* A chunk that the replicas copy from a history crosses no link, and only their disks delay other clients. So it counts for this
+ * fraction of its size in the upload window. */
+#define COPY_DIVISOR 256u
 #define PART_MS      1u /* time that each part adds to the timeout of the transaction */
 
 /* Replicas know who the user is only on a unix socket. */
@@ -44,13 +47,15 @@ static void find_user(struct ctl *ctl, struct plan_user *out)
 
 enum err plan_prepare(struct plan *plan, struct ctl *ctl)
 {
-    /* The client learns its rights only from a replica that has answered. */
-    enum err err = ctl_ask(ctl, REQUEST_STATUS(), NULL);
+    struct client_status status;
 
-    if (err == ERR_OK) {
-        find_user(ctl, &plan->user);
+    /* The client learns its rights only from a replica that has answered. */
+    client_status(ctl->client, &status);
+    if (status.state != CLIENT_READY) {
+        TRY(ctl_ask(ctl, REQUEST_STATUS(), NULL));
     }
-    return err;
+    find_user(ctl, &plan->user);
+    return ERR_OK;
 }
 
 bool plan_is_conflict(const struct plan *plan, enum err err)
@@ -108,7 +113,8 @@ static enum err send_batch(struct upload *upload)
         return err;
     }
     pipeline_add(&upload->pipeline, REQUEST_OP(MULTI, multi, (Wire__MultiOp *)message),
-                 upload->first, upload->bytes);
+                 upload->first,
+                 upload->plan->local != NULL ? upload->bytes : upload->bytes / COPY_DIVISOR);
     wire_free(message);
     upload->sent_bytes += upload->bytes;
     ctl_progress("copying: %" PRIu64 " MiB", upload->sent_bytes / MIB);
@@ -122,9 +128,10 @@ static enum err send_batch(struct upload *upload)
 static enum err add_part(struct upload *upload, size_t index, Wire__Part *part, size_t bytes)
 {
     size_t count = upload->subjects.len / 8 - upload->first;
-    bool is_full =
-        upload->bytes + bytes > upload_window_part_bytes(&upload->pipeline.ctl->window) ||
-        count == BATCH_CHUNKS;
+    size_t bytes_max = upload->plan->local != NULL
+                           ? upload_window_part_bytes(&upload->pipeline.ctl->window)
+                           : DATA_CHUNK_BYTES;
+    bool is_full = upload->bytes + bytes > bytes_max || count == BATCH_CHUNKS;
     enum err err = is_full && count != 0 ? send_batch(upload) : ERR_OK;
 
     if (err == ERR_OK) {
