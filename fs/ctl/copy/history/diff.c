@@ -27,15 +27,18 @@ struct side {
 struct comparison {
     struct ctl *ctl;
     struct side sides[2];
-    struct buffer path; /* the path being compared, absolute; a C string */
-    json_t *paths;      /* with --json: the differences so far */
+    struct buffer path;      /* the path being compared, absolute; a C string */
+    json_t *paths;           /* with --json: the differences so far */
+    struct diff_lines lines; /* all text goes through this queue */
     bool differs;
-    bool is_reported; /* the error that ends the comparison is already on stderr */
 };
 
 #define OPTIONS struct comparison
 
-/* ---- one path ---- */
+/* ---- one path ----
+ *
+ * A function that returns false has printed its error.
+ */
 
 #define VERSION_OF(comparison, side)                                                \
     {                                                                               \
@@ -44,12 +47,11 @@ struct comparison {
         .data = &(side).data                                                        \
     }
 
-static enum err run_diff(struct comparison *comparison)
+static bool add_lines(struct comparison *comparison)
 {
-    comparison->is_reported =
-        !diff_lines_print((struct diff_version[]){VERSION_OF(comparison, comparison->sides[0]),
+    return diff_lines_add(&comparison->lines,
+                          (struct diff_version[]){VERSION_OF(comparison, comparison->sides[0]),
                                                   VERSION_OF(comparison, comparison->sides[1])});
-    return comparison->is_reported ? ERR_IO : ERR_OK;
 }
 
 /* Reports a difference. As text, this is one line that ends with the details. The JSON form has no details. */
@@ -64,11 +66,10 @@ __attribute__((format(printf, 3, 4))) static void report(struct comparison *comp
                                     OBJECT(FIELD("path", comparison->path), FIELD("what", what)));
         return;
     }
-    (void)printf("%s: %s ", ESCAPED(comparison->path), what);
     va_start(arguments, details);
-    (void)vprintf(details, arguments);
+    AUTO_FREE char *text = xvprintf(details, arguments);
     va_end(arguments);
-    (void)putchar('\n');
+    diff_lines_printf(&comparison->lines, "%s: %s %s\n", ESCAPED(comparison->path), what, text);
 }
 
 static const char *kind_of(const struct subtree_node *node)
@@ -99,11 +100,12 @@ static void compare_attrs(struct comparison *comparison, const struct subtree_no
     }
 }
 
-static enum err read_failed(struct comparison *comparison, enum err err)
+static bool check_read(struct comparison *comparison, enum err err)
 {
-    (void)ctl_fail(comparison->ctl, (const char *)comparison->path.data, err);
-    comparison->is_reported = true;
-    return err;
+    if (err != ERR_OK && diff_lines_flush(&comparison->lines)) {
+        (void)ctl_fail(comparison->ctl, (const char *)comparison->path.data, err);
+    }
+    return err == ERR_OK;
 }
 
 static bool are_xattrs_equal(const Wire__Answer *a, const Wire__Answer *b)
@@ -118,19 +120,16 @@ static bool are_xattrs_equal(const Wire__Answer *a, const Wire__Answer *b)
 
 static enum err compare_xattrs(struct comparison *comparison)
 {
-    Wire__Answer *answers[2] = {NULL, NULL};
-    enum err err = ERR_OK;
+    struct side *sides = comparison->sides;
+    AUTO_ANSWER Wire__Answer *old = NULL;
+    AUTO_ANSWER Wire__Answer *new = NULL;
 
-    for (size_t i = 0; err == ERR_OK && i < 2; i++) {
-        struct side *side = &comparison->sides[i];
-        err = subtree_xattrs(&side->subtree, side->node, &answers[i]);
-    }
-    if (err == ERR_OK && !are_xattrs_equal(answers[0], answers[1])) {
+    TRY(subtree_xattrs(&sides[0].subtree, sides[0].node, &old));
+    TRY(subtree_xattrs(&sides[1].subtree, sides[1].node, &new));
+    if (!are_xattrs_equal(old, new)) {
         report(comparison, "ACL or extended attributes", "differ");
     }
-    ctl_free(answers[0]);
-    ctl_free(answers[1]);
-    return err == ERR_OK ? ERR_OK : read_failed(comparison, err);
+    return ERR_OK;
 }
 
 static bool is_brief(const struct comparison *comparison)
@@ -138,36 +137,40 @@ static bool is_brief(const struct comparison *comparison)
     return comparison->paths != NULL || option_is_given(comparison->ctl, "brief");
 }
 
-static enum err compare_data(struct comparison *comparison)
+static enum err read_data(struct side *side)
 {
-    struct side *sides = comparison->sides;
-    enum err err = ERR_OK;
-
-    for (size_t i = 0; err == ERR_OK && i < 2; i++) {
-        struct side *side = &sides[i];
-        buffer_clear(&side->data);
-        err = side->node != NULL ? subtree_data(&side->subtree, side->node, &side->data) : ERR_OK;
-        if (err == ERR_OK && side->node != NULL &&
-            side->node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
-            err = buffer_append_u8(&side->data, '\n');
-        }
-    }
-    if (err != ERR_OK) {
-        return read_failed(comparison, err);
-    }
-    if (ctl_is_equal(wire_bytes(sides[0].data.data, sides[0].data.len),
-                     wire_bytes(sides[1].data.data, sides[1].data.len))) {
+    buffer_clear(&side->data);
+    if (side->node == NULL) {
         return ERR_OK;
     }
-    comparison->differs = true;
-    if (!is_brief(comparison) && !secrets_is_path((const char *)comparison->path.data)) {
-        return run_diff(comparison);
+    TRY(subtree_data(&side->subtree, side->node, &side->data));
+    if (side->node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+        buffer_append_u8(&side->data, '\n');
     }
-    report(comparison, "data", "%zu -> %zu bytes", sides[0].data.len, sides[1].data.len);
     return ERR_OK;
 }
 
-static enum err compare_path(struct comparison *comparison)
+static bool compare_data(struct comparison *comparison)
+{
+    struct side *sides = comparison->sides;
+
+    if (!check_read(comparison, read_data(&sides[0])) ||
+        !check_read(comparison, read_data(&sides[1]))) {
+        return false;
+    }
+    if (ctl_is_equal(wire_bytes(sides[0].data.data, sides[0].data.len),
+                     wire_bytes(sides[1].data.data, sides[1].data.len))) {
+        return true;
+    }
+    comparison->differs = true;
+    if (!is_brief(comparison) && !secrets_is_path((const char *)comparison->path.data)) {
+        return add_lines(comparison);
+    }
+    report(comparison, "data", "%zu -> %zu bytes", sides[0].data.len, sides[1].data.len);
+    return true;
+}
+
+static bool compare_path(struct comparison *comparison)
 {
     const struct subtree_node *old = comparison->sides[0].node;
     const struct subtree_node *new = comparison->sides[1].node;
@@ -177,14 +180,16 @@ static enum err compare_path(struct comparison *comparison)
     subtree_join(comparison->sides[1].subtree.top, either->path, &comparison->path);
     if (old == NULL || new == NULL) {
         report(comparison, old == NULL ? "created" : "removed", "(%s)", kind_of(either));
-        return is_brief(comparison) ? ERR_OK : compare_data(comparison);
+        return is_brief(comparison) || compare_data(comparison);
     }
     if (subtree_is_unchanged(old, new)) {
-        return ERR_OK;
+        return true;
     }
     compare_attrs(comparison, old, new);
-    enum err err = compare_xattrs(comparison);
-    return err != ERR_OK || subtree_is_same_version(old, new) ? err : compare_data(comparison);
+    if (!check_read(comparison, compare_xattrs(comparison))) {
+        return false;
+    }
+    return subtree_is_same_version(old, new) || compare_data(comparison);
 }
 
 /* ---- the command ---- */
@@ -208,22 +213,23 @@ static void expect_reads(const struct comparison *comparison, struct subtree *su
 }
 
 /* Walks through both sorted subtrees. */
-static enum err compare(struct comparison *comparison)
+static bool compare(struct comparison *comparison)
 {
     const struct subtree *old = &comparison->sides[0].subtree;
     const struct subtree *new = &comparison->sides[1].subtree;
-    enum err err = ERR_OK;
 
-    for (size_t i = 0, j = 0; err == ERR_OK && (i < old->count || j < new->count);) {
+    for (size_t i = 0, j = 0; i < old->count || j < new->count;) {
         int order = i == old->count ? 1 : -1;
         if (i < old->count && j < new->count) {
             order = subtree_order(old->nodes[i].path, new->nodes[j].path);
         }
         comparison->sides[0].node = order <= 0 ? &old->nodes[i++] : NULL;
         comparison->sides[1].node = order >= 0 ? &new->nodes[j++] : NULL;
-        err = compare_path(comparison);
+        if (!compare_path(comparison)) {
+            return false;
+        }
     }
-    return err;
+    return diff_lines_flush(&comparison->lines);
 }
 
 static enum ctl_exit read_and_compare(struct comparison *comparison, const char *argument)
@@ -249,9 +255,8 @@ static enum ctl_exit read_and_compare(struct comparison *comparison, const char 
     }
     expect_reads(comparison, &sides[0].subtree, &sides[1].subtree);
     expect_reads(comparison, &sides[1].subtree, &sides[0].subtree);
-    enum err err = compare(comparison);
-    if (err != ERR_OK) {
-        return comparison->is_reported ? EXIT_TROUBLE : ctl_fail(ctl, argument, err);
+    if (!compare(comparison)) {
+        return EXIT_TROUBLE;
     }
     if (comparison->paths != NULL) {
         ctl_json_print(json_incref(comparison->paths));
