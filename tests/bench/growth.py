@@ -5,6 +5,7 @@ import itertools
 import json
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -24,7 +25,7 @@ def round_trips(*command, status=0):
     link = T / f'link{next(NUMBERS)}'
     done = subprocess.run([sys.executable, pathlib.Path(__file__).with_name('round_trips.py'), link, T / '1/sock',
                            'quorumctl', '--timeout', '60', '--server', f'unix:{link}', *command], capture_output=True, text=True)
-    assert done.returncode == status, done.stderr
+    assert done.returncode == status and done.stdout, done.stderr
     return int(done.stdout)
 
 
@@ -50,6 +51,15 @@ def with_history(*folders):
 def two_versions(files, **shape):
     """The files keep their size, so only their data tells them apart."""
     return with_history(folder(files, 'old', **shape), folder(files, 'new', **shape))
+
+
+def large(text):
+    """The text, filled up to 300 KiB."""
+    return text + '\n# a line that stays the same' * (300 * 1024 // 29)
+
+
+def two_large_versions():
+    return with_history(folder(100, large('old')), folder(100, large('new')))
 
 
 def nested_directories():
@@ -91,17 +101,21 @@ def review():
     return round_trips('deploy', '-n', '--diff', '--no-hosts', '--at', zxid, path)
 
 
-def failed_deploy():
-    """round trips of a failed deploy of 200 files, with its rollback"""
-    path, _ = with_history(folder(200, 'old'))
+def fail_deploy(files, old, new):
+    path, _ = with_history(folder(files, old))
     # In memory, because the deploy polls while the host waits for its disk.
     with (tempfile.TemporaryDirectory(dir='/dev/shm') as host,
           running('watch', path, '--install', f'{host}/etc', '--state', f'{host}/state', '--exec', f'grep -q old {host}/etc/0/0.conf',
                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)):
         ctl('rollout', 'wait', '-n', '1', '-w', '60', path)
-        trips = round_trips('deploy', folder(200, 'new'), path, status=3)
-    assert ctl('get', f'{path}/0/0.conf') == 'server = old\n'
+        trips = round_trips('deploy', folder(files, new), path, status=3)
+    assert ctl('get', f'{path}/0/0.conf') == f'server = {old}\n'
     return trips
+
+
+def failed_deploy():
+    """round trips of a failed deploy of 200 files, with its rollback"""
+    return fail_deploy(200, 'old', 'new')
 
 
 def restore_at():
@@ -118,6 +132,62 @@ def diff():
     return round_trips('diff', '-q', '--at', zxid, path, status=1)
 
 
+def large_restore():
+    """round trips of restore --at for 100 edited files of 300 KiB"""
+    path, zxid = two_large_versions()
+    trips = round_trips('restore', '--at', zxid, path)
+    assert ctl('get', f'{path}/9/99.conf') == f'server = {large("old")}\n'
+    return trips
+
+
+def large_deploy_at():
+    """the same for deploy --at"""
+    path, zxid = two_large_versions()
+    trips = round_trips('deploy', '--no-hosts', '--at', zxid, path)
+    assert ctl('get', f'{path}/9/99.conf') == f'server = {large("old")}\n'
+    return trips
+
+
+def large_failure():
+    """the same for a failed deploy, with its upload and its rollback"""
+    return fail_deploy(100, large('old'), large('new'))
+
+
+def large_diff():
+    """the same for diff"""
+    path, zxid = two_large_versions()
+    return round_trips('diff', '--at', zxid, path, status=1)
+
+
+def rm():
+    """round trips of rm with 300 files"""
+    path, _ = with_history(folder(300, 'old'))
+    trips = round_trips('rm', *(f'{path}/{number % 10}/{number}.conf' for number in range(300)))
+    assert ctl('ls', f'{path}/9') == ''
+    return trips
+
+
+def rm_links():
+    """the same through a link, with each of 100 directories after its two files"""
+    top = folder(0, '')
+    top.mkdir()
+    folder(200, 'old', directories=100).rename(top / 'v1')
+    (top / 'current').symlink_to('v1')
+    path, _ = with_history(top)
+    names = (name for number in range(100) for name in (f'{number}/{number}.conf', f'{number}/{number + 100}.conf', number))
+    trips = round_trips('rm', *(f'{path}/current/{name}' for name in names))
+    assert ctl('ls', f'{path}/v1') == ''
+    return trips
+
+
+def rm_recursive():
+    """round trips of rm -r with 300 directories of two files"""
+    path, _ = with_history(folder(600, 'old', directories=300))
+    trips = round_trips('rm', '-r', *(f'{path}/{number}' for number in range(300)))
+    assert ctl('ls', path) == ''
+    return trips
+
+
 def du():
     """round trips of du for 155 directories in three levels"""
     return round_trips('du', nested_directories())
@@ -128,15 +198,41 @@ def locks():
     return round_trips('locks', '-r', nested_directories())
 
 
+# ---- processes ----
+
+def runs_of_diff(*command, status):
+    wrapper = T / f'bin{next(NUMBERS)}/diff'
+    wrapper.parent.mkdir()
+    wrapper.write_text(f'#!/bin/sh\necho >>"$0.runs"\nexec {shutil.which("diff")} "$@"\n')
+    wrapper.chmod(0o755)
+    done = subprocess.run([*CTL, *command], env={**os.environ, 'PATH': f'{wrapper.parent}:{os.environ["PATH"]}'},
+                          capture_output=True, text=True)
+    assert (done.returncode, done.stdout.count('\n@@ ')) == (status, 300), done.stderr
+    return len(wrapper.with_suffix('.runs').read_text())
+
+
+def diff_processes():
+    """processes that diff starts for 300 changed files"""
+    path, zxid = two_versions(300)
+    return runs_of_diff('diff', '--at', zxid, path, status=1)
+
+
+def review_processes():
+    """the same for deploy -n --diff"""
+    path, _ = with_history(folder(300, 'old'))
+    return runs_of_diff('deploy', '-n', '--diff', '--no-hosts', folder(300, 'new'), path, status=0)
+
+
 # ---- CPU time ----
 
-def cpu_s(variable, work):
+def cpu_s(variable, work, prepare=lambda: None):
     """The least CPU time of a process's event loop in three tries."""
     def used():
         return int(pathlib.Path(f'/proc/{os.environ[variable]}/schedstat').read_text().split()[0]) / 1e9
 
     costs = []
     for _ in range(3):
+        prepare()
         before = used()
         work()
         time.sleep(0.05)  # pace: the kernel counts when the process sleeps
@@ -151,6 +247,27 @@ def earlier_version():
         return cpu_s('REPLICA_PID', lambda: ctl('du', '--at', zxid, path))
 
     return cost(7200) / cost(900)
+
+
+def restore_cost(files, *options):
+    """The replica's CPU time for bringing back a removed directory."""
+    top = folder(0, '')
+    top.mkdir()
+    folder(files, 'old').rename(top / 'dir')
+    path, zxid = with_history(top)
+    return cpu_s('REPLICA_PID', lambda: ctl('restore', *options, '--at', zxid, path), lambda: ctl('rm', '-r', f'{path}/dir'))
+
+
+def restore_growth():
+    """CPU time of restore --at for 11,000 removed files, in times that of 1,100"""
+    small = restore_cost(1100)
+    return restore_cost(11000) / small
+
+
+def missing_growth():
+    """the same with --missing"""
+    small = restore_cost(1100, '--missing')
+    return restore_cost(11000, '--missing') / small
 
 
 def write_cost(order):
@@ -177,6 +294,10 @@ def backward_writes():
     return write_cost(lambda count: reversed(range(count)))
 
 
-JOBS = deploy, deploy_at, review, failed_deploy, restore_at, diff, du, locks, earlier_version, swapped_writes, backward_writes
+JOBS = (deploy, deploy_at, review, failed_deploy, restore_at, diff, du, locks,
+        large_restore, large_deploy_at, large_failure, large_diff,
+        rm, rm_links, rm_recursive,
+        diff_processes, review_processes,
+        earlier_version, restore_growth, missing_growth, swapped_writes, backward_writes)
 for job in [globals()[name] for name in sys.argv[1:]] or JOBS:
     print(f'{job.__name__:<16} {round(job(), 1):>6}  {job.__doc__}')

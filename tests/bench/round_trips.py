@@ -3,6 +3,7 @@
 # round_trips.py LISTEN REPLICA CLIENT...: runs CLIENT, and passes its connection from the Unix socket LISTEN on to
 # REPLICA. Holds back the answers until both sides are silent, and prints how often that happened. A program on a slow
 # network would wait as often.
+import contextlib
 import os
 import select
 import socket
@@ -25,11 +26,14 @@ with socket.socket(socket.AF_UNIX) as listener, socket.socket(socket.AF_UNIX) as
     while client in sources and (server in sources or answers):
         ready = select.select(sources, [], [], SILENCE_S)[0]
         if not ready and answers:
-            client.sendall(answers)
+            with contextlib.suppress(BrokenPipeError):
+                client.sendall(answers)
             answers.clear()
             round_trips += 1
         for source in ready:
-            data = source.recv(1 << 20)
+            data = b''
+            with contextlib.suppress(ConnectionResetError):  # A client may end before it has read the answer to a ping.
+                data = source.recv(1 << 20)
             if not data:
                 sources.remove(source)
             elif source is client:

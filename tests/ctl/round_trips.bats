@@ -25,6 +25,18 @@ takes_at_most()
     takes_at_most 90 deploy_at review restore_at diff
 }
 
+@test "a restore and a diff need no round trip for each large file" {
+    takes_at_most 70 large_restore large_diff
+}
+
+@test "rm needs no round trip for each argument, also through a link and with -r" {
+    takes_at_most 60 rm rm_links rm_recursive
+}
+
+@test "a diff and a review start no process for each file" {
+    takes_at_most 3 diff_processes review_processes
+}
+
 @test "du and locks -r need no round trip for each directory" {
     takes_at_most 40 du locks
 }
