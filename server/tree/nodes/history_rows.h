@@ -38,6 +38,19 @@ struct history {
     uint64_t drops_reports;
 };
 
+#define KNOWN_VERSIONS 64u
+#define KNOWN_VERSION_BYTES_MAX \
+    768u /* for the key and the value; enough for the row of a directory */
+
+/* The result of a seek for the first 'H' row at or after a key. */
+struct known_version {
+    uint64_t generation;
+    uint64_t zxid; /* of the row that was found */
+    size_t key_len;
+    size_t value_len;
+    uint8_t bytes[KNOWN_VERSION_BYTES_MAX]; /* the key of the seek, then the row's value */
+};
+
 struct histories {
     size_t count;
     size_t on_count;
@@ -47,7 +60,11 @@ struct histories {
     /* No row of past_hide is newer than this entry. Most trees have none, and so need no seek for each node. */
     uint64_t hidden_zxid;
     bool knows_hidden_zxid; /* it is found at its first use, so that a start needs no 'H' row */
-    struct buffer row;      /* scratch space, valid only within one function */
+    /* A restore reads the same directories of the past for each of its files, and a seek costs more in a larger store. A slot is
+     * valid while its generation is the present one, which each removal of an 'H' row ends. */
+    struct known_version known[KNOWN_VERSIONS];
+    uint64_t generation;
+    struct buffer row; /* scratch space, valid only within one function */
     /* ascending by ino; never changed inside a transaction */
     struct history settings[HISTORIES_MAX];
 };

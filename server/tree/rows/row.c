@@ -238,6 +238,9 @@ static void count_draft(struct tree *tree, const struct node_name *row, size_t l
 /* Writes a row to the draft or the kv. A NULL value removes the row. */
 static void write_row(struct tree *tree, struct node_name key, const void *value, size_t len)
 {
+    if (value == NULL && key.bytes[0] == 'H') {
+        tree->histories.generation++;
+    }
     if (tree->draft != NULL) {
         CHECK(omap_put(tree->draft, key.bytes, key.len, value, len) == ERR_OK);
     } else if (value != NULL) {
@@ -515,6 +518,7 @@ void draft_end(struct tree *tree, bool is_kept)
 {
     if (is_kept) {
         tree->kv.take(tree->kv.context, tree->draft);
+        tree->histories.generation++;
     } else {
         path_cache_clear(tree);
     }

@@ -490,6 +490,46 @@ TEST_F(a_past_listing_seeks_only_the_names_that_have_changed_since)
     assert_in_range(scans_of_listing(pinned, 500), 30, 40);
 }
 
+static struct kv real_kv;
+static size_t seeks;
+
+static void count_seek(void *context, const void *from, size_t from_len, size_t prefix_len,
+                       bool (*each)(void *arg, const uint8_t *key, size_t key_len,
+                                    const uint8_t *value, size_t value_len),
+                       void *arg)
+{
+    seeks++;
+    real_kv.scan(context, from, from_len, prefix_len, each, arg);
+}
+
+TEST_F(lookups_in_the_past_share_the_seeks_for_their_directories)
+{
+    const struct tree_identity trusted = {.trusted = true};
+    struct node_attr attr;
+
+    make_dir("/h/a");
+    make_dir("/h/a/b");
+    for (size_t i = 0; i < 100; i++) {
+        make_file(formatted("/h/a/b/%zu", i), "x");
+    }
+    uint64_t old = last_zxid();
+    for (size_t i = 0; i < 100; i++) {
+        assert_ok(remove_node(formatted("/h/a/b/%zu", i)));
+    }
+    assert_ok(remove_node("/h/a/b"));
+    assert_ok(remove_node("/h/a"));
+    real_kv = TREE->kv;
+    TREE->kv.scan = count_seek;
+    for (size_t i = 0; i < 100; i++) {
+        const char *path = formatted("/h/a/b/%zu", i);
+        const struct tree_address at = {
+            .path = (const uint8_t *)path, .path_len = strlen(path), .zxid = old};
+        assert_ok(tree_lookup(TREE, &at, &trusted, &attr, /* parent */ NULL));
+    }
+    TREE->kv = real_kv;
+    assert_in_range(seeks, 100, 200);
+}
+
 TEST_F(readers_of_different_versions_each_search_the_journal_once)
 {
     uint64_t versions[8];
