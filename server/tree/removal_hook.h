@@ -22,7 +22,7 @@ void tree_set_removal_hook(struct tree *tree, const struct tree_removal_hook *re
 /* True if the hook has kept this data in the kv, and no rollback has given it back to its node. */
 bool tree_removed_has(struct tree *tree, uint64_t id); /* takes the node_data_id */
 
-/* Appends data[offset, offset + len) of such data to *out. The whole range must exist. Can fail with ERR_MEMORY. */
+/* Appends data[offset, offset + len) of such data to *out. The whole range must exist. Fails with ERR_TOO_BIG at out->max. */
 enum err tree_removed_read(struct tree *tree, const struct node_attr *attr, uint64_t offset,
                            size_t len, struct buffer *out);
 

@@ -2,8 +2,7 @@
  *
  * State and functions private to server/tree. This header also includes the headers that all its files need.
  *
- * A function that returns an error has written nothing. If memory runs out, a CHECK ends the process, because this
- * replica would otherwise diverge from the other replicas.
+ * A function that returns an error has written nothing.
  */
 #pragma once
 

@@ -50,8 +50,7 @@ static struct node_locks *locks_of(struct deadlock *deadlock, struct lock_set se
         node = node->next;
     }
     if (node == NULL) {
-        node = calloc(1, sizeof(*node));
-        CHECK(node != NULL);
+        node = xcalloc(1, sizeof(*node));
         node->set = set;
         node->next = deadlock->nodes;
         deadlock->nodes = node;
@@ -153,9 +152,8 @@ static void done(struct deadlock *deadlock)
 static struct deadlock *search(struct tree *tree, struct lock_set set,
                                const struct tree_lock *wanted, bool through_queues)
 {
-    struct deadlock *deadlock = calloc(1, sizeof(*deadlock));
+    struct deadlock *deadlock = xcalloc(1, sizeof(*deadlock));
 
-    CHECK(deadlock != NULL);
     deadlock->tree = tree;
     deadlock->wanted = wanted;
     deadlock->through_queues = through_queues;

@@ -113,12 +113,11 @@ static int compare_owners(const void *a, const void *b)
 static void owners_init(struct owners *owners, const struct buffer *locks)
 {
     size_t count = lock_list_count(locks);
-    struct owned *sorted = calloc(count, sizeof(*sorted));
+    struct owned *sorted = xcalloc(count, sizeof(*sorted));
     uint32_t owner = 0;
 
-    owners->owners = calloc(count, sizeof(*owners->owners));
-    owners->of = calloc(count, sizeof(*owners->of));
-    CHECK(sorted != NULL && owners->owners != NULL && owners->of != NULL);
+    owners->owners = xcalloc(count, sizeof(*owners->owners));
+    owners->of = xcalloc(count, sizeof(*owners->of));
     for (size_t i = 0; i < count; i++) {
         sorted[i] = (struct owned){.lock = lock_list_at(locks, i), .i = (uint32_t)i};
     }

@@ -38,9 +38,8 @@ static int compare(const void *a, const void *b)
 
 static struct span_node *new_nodes(size_t leaves)
 {
-    struct span_node *nodes = malloc(2 * leaves * sizeof(*nodes));
+    struct span_node *nodes = xreallocarray(NULL, 2 * leaves, sizeof(*nodes));
 
-    CHECK(nodes != NULL);
     for (size_t i = 0; i < 2 * leaves; i++) {
         nodes[i] = (struct span_node){.zxid = NO_ZXID};
     }
@@ -56,9 +55,8 @@ void lock_spans_init(struct lock_spans *spans, const struct buffer *list)
     while (spans->leaves < count) {
         spans->leaves *= 2;
     }
-    spans->places = calloc(spans->leaves, sizeof(*spans->places));
-    spans->place_of = calloc(spans->leaves, sizeof(*spans->place_of));
-    CHECK(spans->places != NULL && spans->place_of != NULL);
+    spans->places = xcalloc(spans->leaves, sizeof(*spans->places));
+    spans->place_of = xcalloc(spans->leaves, sizeof(*spans->place_of));
     spans->writes = new_nodes(spans->leaves);
     spans->all = new_nodes(spans->leaves);
     for (size_t i = 0; i < count; i++) {

@@ -129,7 +129,7 @@ static enum err copy_visible_lines(const struct derivation *work, const struct t
 
     for (size_t start = 0, at = 0; acl_next(dir->acl, dir->acl_len, &at, &line); start = at) {
         if (sees_all || tree_acl_grants(dir->acl + start, at - start, caller, ACL_ALL)) {
-            (void)buffer_append(out, dir->acl + start, at - start);
+            buffer_append(out, dir->acl + start, at - start);
         }
     }
     return out->err;

@@ -97,7 +97,7 @@ enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, 
     CHECK(len <= node->attr.data_bytes && offset <= node->attr.data_bytes - len);
     uint8_t *to = buffer_reserve(out, len);
     if (to == NULL) {
-        return ERR_MEMORY;
+        return ERR_TOO_BIG;
     }
     out->len += len;
     while (len > 0) {

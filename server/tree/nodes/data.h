@@ -6,7 +6,7 @@
 
 #include "server/tree/nodes/node.h"
 
-/* Appends data[offset, offset + len) to *out. The whole range must exist. May fail with ERR_MEMORY. */
+/* Appends data[offset, offset + len) to *out. The whole range must exist. Fails with ERR_TOO_BIG at out->max. */
 enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, size_t len,
                    struct buffer *out);
 /* Removes the data rows of a node that is being removed. */

@@ -45,8 +45,8 @@ void path_cache_note_permissions(struct tree *tree, const struct node_attr *attr
 void place_init(struct place *place);
 /* Loads the node `ino` into *out, without permission checks. Returns false if there is no such node. */
 bool place_load(struct tree *tree, uint64_t ino, struct place *out);
-/* Inserts a slash and a name at the start of a path. Returns false if out of memory. */
-bool path_prepend(struct buffer *path, struct node_name name);
+/* Inserts a slash and a name at the start of a path. */
+void path_prepend(struct buffer *path, struct node_name name);
 /* Like path_next in common/node/path.h, for a struct node_name. */
 bool path_next_name(struct node_name path, size_t *offset, struct node_name *out);
 /* Resolves an address. If only the last name is missing, this succeeds with has_node false and has_parent true. */

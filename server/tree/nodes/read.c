@@ -96,7 +96,8 @@ enum err tree_xattrs(struct tree *tree, const struct tree_address *at,
     *out_attr = place->node->attr;
     xattrs_each(tree, out_attr, who->trusted ? XATTRS_ALL : XATTRS_OPEN, each, arg);
     struct node_name holder = node_holder(place->node);
-    return buffer_append(out_holder, holder.bytes, holder.len);
+    buffer_append(out_holder, holder.bytes, holder.len);
+    return out_holder->err;
 }
 
 enum err tree_writer(struct tree *tree, const struct tree_address *at,
@@ -110,7 +111,8 @@ enum err tree_writer(struct tree *tree, const struct tree_address *at,
         return err;
     }
     struct node_name writer = node_writer(tree->scratch.at.node, out_time_ns);
-    return buffer_append(out, writer.bytes, writer.len);
+    buffer_append(out, writer.bytes, writer.len);
+    return out->err;
 }
 
 /* A listing in progress. */
@@ -201,14 +203,10 @@ enum err tree_path(struct tree *tree, uint64_t ino, struct buffer *out)
     }
     for (uint64_t steps = 0; place->node->attr.ino != ROOT_INO; steps++) {
         CHECK_OP(steps, <=, tree->node_count);
-        if (!path_prepend(out, place->node->name)) {
-            return ERR_MEMORY;
-        }
+        path_prepend(out, place->node->name);
         CHECK(node_load(tree, place->node->attr.parent, place->node));
     }
-    if (buffer_reserve(out, 2) == NULL) {
-        return ERR_MEMORY;
-    }
+    CHECK(buffer_reserve(out, 2) != NULL);
     if (out->len == 0) {
         out->data[out->len++] = '/';
     }

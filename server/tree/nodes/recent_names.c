@@ -14,7 +14,7 @@
 #define PARTS_MAX      4096u       /* those of a whole search, which then has up to 30 MiB */
 #define KEPT_BYTES_MAX (32u * MIB) /* older searches are dropped above this size */
 
-/* Moves the search for this version to the front, or starts one there. Returns NULL without memory. */
+/* Moves the search for this version to the front, or starts one there. */
 static struct recent_search *use_search(struct recent_names *names, uint64_t history,
                                         uint64_t past_zxid)
 {
@@ -27,9 +27,6 @@ static struct recent_search *use_search(struct recent_names *names, uint64_t his
     }
     if (at == names->count) {
         struct omap *keys = omap_new();
-        if (keys == NULL) {
-            return NULL;
-        }
         if (names->count == RECENT_SEARCHES_MAX) {
             omap_free(searches[--names->count].keys);
         }
@@ -84,7 +81,7 @@ static bool gather_part(void *arg, const struct row *row)
             memcpy(bytes + key.len, key.name.bytes, key.name.len);
         }
         if (len > 2 && bytes[0] == 'H' && bytes[1] == CHILD_ROW) {
-            CHECK(omap_put(scan->search->keys, bytes, len, "", 0) == ERR_OK);
+            omap_put(scan->search->keys, bytes, len, "", 0);
         }
     }
     return true;
@@ -95,9 +92,6 @@ const struct omap *recent_names_find(struct tree *tree, uint64_t history, uint64
 {
     struct recent_search *search = use_search(&tree->recent_names, history, past_zxid);
 
-    if (search == NULL) {
-        return NULL;
-    }
     if (search->next_zxid <= last_zxid && search->parts < PARTS_MAX) {
         struct scan scan = {
             .search = search, .last_zxid = last_zxid, .parts_max = search->parts + STEP_PARTS_MAX};

@@ -31,7 +31,7 @@ struct recent_names {
 };
 
 /* Returns keys of 'H' 'N' rows that include each name which the history's directories have lost after past_zxid, up to
- * last_zxid. The keys are valid until the next call. Returns NULL without memory, or if the search has not got
+ * last_zxid. The keys are valid until the next call. Returns NULL if the search has not got
  * that far. It goes on with each call, up to a limit. */
 const struct omap *recent_names_find(struct tree *tree, uint64_t history, uint64_t past_zxid,
                                      uint64_t last_zxid);

@@ -355,10 +355,9 @@ static int compare_given(const void *a, const void *b)
  * is repeated, its last value is used. */
 static size_t merge_given(struct tree *tree, Wire__XattrOp *const *ops, size_t count)
 {
-    struct given *given = calloc(count, sizeof(*given));
+    struct given *given = xcalloc(count, sizeof(*given));
     struct change change = {.was_there = false};
 
-    CHECK(given != NULL);
     for (size_t i = 0; i < count; i++) {
         given[i] = (struct given){.xattr = xattr_of(ops[i]), .number = i};
     }

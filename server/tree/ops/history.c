@@ -31,7 +31,7 @@ static void count_name(struct omap *names, const struct node_attr *attr)
     if (get_be64(left) == 0) {
         omap_remove(names, ino, sizeof(ino));
     } else {
-        CHECK(omap_put(names, ino, sizeof(ino), left, sizeof(left)) == ERR_OK);
+        omap_put(names, ino, sizeof(ino), left, sizeof(left));
     }
 }
 
@@ -62,7 +62,6 @@ static enum err separate_subtree(struct tree *tree, uint64_t dir, const struct h
                         .since_zxid = outer != NULL ? outer->state.since_zxid : UINT64_MAX,
                         .names = omap_new()};
 
-    CHECK(walk.names != NULL);
     enum err err = node_walk(tree, dir, visit_node, &walk);
     if (err == ERR_OK && omap_count(walk.names) != 0) {
         err = ERR_CROSS_HISTORY;

@@ -117,8 +117,7 @@ struct multi {
 static void suspend(struct tree *tree, const struct counters *before,
                     const struct progress *progress)
 {
-    tree->multi = malloc(sizeof(*tree->multi));
-    CHECK(tree->multi != NULL);
+    tree->multi = xmalloc(sizeof(*tree->multi));
     *tree->multi = (struct multi){
         .counters = counters_of(tree), .draft = draft_suspend(tree), .progress = *progress};
     counters_restore(tree, before);
@@ -189,7 +188,6 @@ static enum err unpack_uploaded(struct tree *tree, struct progress *progress)
     ProtobufCMessage *message = NULL;
     enum err err = wire_unpack_strict(type, bytes.bytes, bytes.len, &message);
 
-    CHECK(err != ERR_MEMORY);
     forget_uploaded(progress);
     progress->uploaded = (Wire__MultiOp *)message;
     progress->next = 0;
@@ -287,8 +285,7 @@ struct tree_part *tree_parts_reserve(struct tree *tree, size_t count)
 
     if (count > tree->output.part_capacity || is_oversized) {
         free(tree->output.parts);
-        tree->output.parts = calloc(count, sizeof(*tree->output.parts));
-        CHECK(tree->output.parts != NULL);
+        tree->output.parts = xcalloc(count, sizeof(*tree->output.parts));
         tree->output.part_capacity = count;
     }
     return tree->output.parts;

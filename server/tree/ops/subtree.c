@@ -196,7 +196,7 @@ static enum err descend(struct removal *removal, const struct node_attr *dir)
         err = ERR_NAME_TOO_LONG;
     }
     if (err == ERR_OK) {
-        CHECK(ARRAY_APPEND(&removal->levels, level) == ERR_OK);
+        ARRAY_APPEND(&removal->levels, level);
     }
     return err;
 }

@@ -43,12 +43,12 @@ struct tree_rollout_page {
 
 /* Reads one page of the answer. After ERR_OK, free *out with tree_rollout_page_free. The page does not point into the
  * tree. Fails with ERR_NO_HISTORY if there is no history at, above or below the path. May also fail with ERR_INVALID,
- * ERR_ACCESS, ERR_BAD_NAME, ERR_NAME_TOO_LONG or ERR_MEMORY. */
+ * ERR_ACCESS, ERR_BAD_NAME or ERR_NAME_TOO_LONG. */
 enum err tree_rollout_read(struct tree *tree, const Wire__RolloutRead *read,
                            const struct tree_rollout_reader *reader,
                            struct tree_rollout_page **out);
 void tree_rollout_page_free(struct tree_rollout_page *page); /* accepts NULL */
 
 /* Returns the newest zxid that a host which watches the absolute path may load, unless it is held. Returns 0 if no pin
- * restricts the host, and if memory runs out. `host` has 1 to HOST_NAME_BYTES_MAX bytes. */
+ * restricts the host. `host` has 1 to HOST_NAME_BYTES_MAX bytes. */
 uint64_t tree_rollout_allowed_zxid(struct tree *tree, struct node_name path, struct node_name host);

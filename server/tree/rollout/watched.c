@@ -46,15 +46,14 @@ static bool key_make(const struct watched_path *at, struct watched_key *out)
 
 static bool load_one(void *arg, const struct row *row)
 {
-    CHECK(row->value_len == ROW_BYTES &&
-          omap_put(arg, row->key, row->key_len, row->value, row->value_len) == ERR_OK);
+    CHECK(row->value_len == ROW_BYTES);
+    omap_put(arg, row->key, row->key_len, row->value, row->value_len);
     return true;
 }
 
 void watched_load(struct tree *tree)
 {
     tree->watched = omap_new();
-    CHECK(tree->watched != NULL);
     row_scan(tree, (struct row_key){.len = 2, .bytes = "Yw"}, 2, load_one, tree->watched);
 }
 
@@ -80,7 +79,7 @@ static void store(struct tree *tree, const struct watched_key *key, const struct
         return;
     }
     fields_encode(watched_fields, watched, row);
-    CHECK(omap_put(tree->watched, key->bytes, key->len, row, sizeof row) == ERR_OK);
+    omap_put(tree->watched, key->bytes, key->len, row, sizeof row);
     row_put(tree, key_of_bytes(key->bytes, key->len), row, sizeof row);
 }
 
@@ -221,14 +220,14 @@ static void enter(struct notes *notes, uint64_t dir)
         const struct history *history = history_get(tree, dir);
         CHECK_OP(steps, <=, tree->node_count);
         if (history != NULL && history->state.is_on) {
-            CHECK(ARRAY_APPEND(&notes->levels, (struct level){dir, notes->path.len}) == ERR_OK);
+            ARRAY_APPEND(&notes->levels, (struct level){dir, notes->path.len});
         }
         if (dir == ROOT_INO || !row_get(tree, key_of(PATH_ROW, dir), &tree->histories.row) ||
             tree->histories.row.len <= 8) {
             break;
         }
         dir = path_row_decode(&tree->histories.row, &name);
-        CHECK(path_prepend(&notes->path, name));
+        path_prepend(&notes->path, name);
     }
     notes->dir_len = notes->path.len;
 }

@@ -44,7 +44,7 @@ struct filling {
 
 struct absent *absent_new(void)
 {
-    return calloc(1, sizeof(struct absent));
+    return xcalloc(1, sizeof(struct absent));
 }
 
 /* ---- The filter ---- */

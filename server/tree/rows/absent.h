@@ -6,7 +6,7 @@
 
 #include "server/tree/tree_internal.h"
 
-/* Creates the negative lookup cache, or returns NULL if out of memory. Release it with free(). */
+/* Creates the negative lookup cache. Release it with free(). */
 struct absent *absent_new(void);
 /* True if the child with this row key certainly does not exist. */
 bool absent_is(struct tree *tree, const struct row_key *key);

@@ -149,7 +149,8 @@ void fields_decode(const struct row_field *fields, const uint8_t *from, size_t l
 
 void append(struct buffer *buffer, const void *bytes, size_t len)
 {
-    CHECK(buffer_append(buffer, bytes, len) == ERR_OK);
+    CHECK(buffer->max == 0 || buffer_has_room(buffer, len));
+    buffer_append(buffer, bytes, len);
 }
 
 void append_number(struct buffer *buffer, uint64_t number, size_t bytes)
@@ -242,7 +243,7 @@ static void write_row(struct tree *tree, struct node_name key, const void *value
         tree->histories.generation++;
     }
     if (tree->draft != NULL) {
-        CHECK(omap_put(tree->draft, key.bytes, key.len, value, len) == ERR_OK);
+        omap_put(tree->draft, key.bytes, key.len, value, len);
     } else if (value != NULL) {
         tree->kv.put(tree->kv.context, key.bytes, key.len, value, len);
     } else {
@@ -490,7 +491,6 @@ void draft_begin(struct tree *tree)
     CHECK(tree->draft == NULL);
     tree->draft = omap_new();
     tree->draft_bytes = 0;
-    CHECK(tree->draft != NULL);
 }
 
 void path_cache_clear(struct tree *tree)

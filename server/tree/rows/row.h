@@ -184,8 +184,7 @@ uint8_t *fields_encode(const struct row_field *fields, const void *from, uint8_t
  * fields. */
 void fields_decode(const struct row_field *fields, const uint8_t *from, size_t len, void *out);
 
-/* The next two functions append to a buffer. Like all code that applies entries, they end the process if memory runs
- * out. */
+/* The next two functions append to a buffer. It must have room for the bytes. */
 void append(struct buffer *buffer, const void *bytes, size_t len);
 void append_number(struct buffer *buffer, uint64_t number, size_t bytes); /* big-endian */
 

@@ -17,8 +17,8 @@
 void tree_event_reserve(struct tree *tree, size_t count)
 {
     if (count > tree->output.change_capacity) {
-        tree->output.changes = realloc(tree->output.changes, count * sizeof(struct tree_change));
-        CHECK(tree->output.changes != NULL);
+        tree->output.changes =
+            xreallocarray(tree->output.changes, count, sizeof(struct tree_change));
         tree->output.change_capacity = count;
     }
 }

@@ -56,11 +56,11 @@ static struct node_name path_below(struct tree *tree, uint64_t top, uint64_t dir
     struct buffer *row = &tree->histories.row;
     struct buffer path = {0};
 
-    CHECK(path_prepend(&path, name));
+    path_prepend(&path, name);
     while (dir != top) {
         CHECK(row_get(tree, key_of(PATH_ROW, dir), row));
         dir = path_row_decode(row, &name);
-        CHECK(path_prepend(&path, name));
+        path_prepend(&path, name);
         /* renames can make a path longer than the limit */
         path.len = MIN(path.len, tree_path_bytes_max(tree));
     }

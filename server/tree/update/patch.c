@@ -80,14 +80,12 @@ static void sum_up_parts(const struct upload_part *parts, struct write_plan *pla
 /* Starts a patch that will take several iterations of the event loop. */
 static struct patch *patch_new(struct tree *tree, struct node *node, const struct write_plan *plan)
 {
-    struct patch *patch = malloc(sizeof(*patch));
+    struct patch *patch = xmalloc(sizeof(*patch));
 
-    CHECK(patch != NULL);
     *patch = (struct patch){.index = tree->index,
-                            .parts = calloc(plan->upload.part_count + 1u, sizeof(*patch->parts)),
+                            .parts = xcalloc(plan->upload.part_count + 1u, sizeof(*patch->parts)),
                             .rows = omap_new(),
                             .digest = tree->digest};
-    CHECK(patch->parts != NULL && patch->rows != NULL);
     data_patch_begin(&patch->data, tree, node, plan->kept, plan->bytes);
     return patch;
 }
@@ -137,8 +135,7 @@ static void do_at_once(struct tree *tree, struct node *node, struct write_plan *
         data_patch_whole(&data, plan->op->append.data);
         return;
     }
-    struct upload_part *parts = calloc(plan->upload.part_count + 1u, sizeof(*parts));
-    CHECK(parts != NULL);
+    struct upload_part *parts = xcalloc(plan->upload.part_count + 1u, sizeof(*parts));
     (void)upload_scan(tree, &plan->upload, parts, /* known */ 0, plan->append_at, SIZE_MAX);
     CHECK(write_windows(&data, parts, plan, SIZE_MAX));
     sum_up_parts(parts, plan);
