@@ -17,13 +17,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct buffer text = {.data = (uint8_t *)(uintptr_t)data, .len = size};
     struct omap *keys = omap_new();
 
-    CHECK(keys != NULL && pem_find_private_keys(&text, keys) == ERR_OK);
+    pem_find_private_keys(&text, keys);
     omap_remove(keys, BODY, strlen(BODY));
     text = (struct buffer){0};
     CHECK(buffer_append(&text, data, size) == ERR_OK &&
           buffer_printf(&text, "\n-----BEGIN " LABEL "\n" BODY "\n-----END " LABEL) == ERR_OK);
-    CHECK(pem_find_private_keys(&text, keys) == ERR_OK &&
-          omap_get(keys, BODY, strlen(BODY)) != NULL);
+    pem_find_private_keys(&text, keys);
+    CHECK(omap_get(keys, BODY, strlen(BODY)) != NULL);
     buffer_done(&text);
     omap_free(keys);
     return 0;

@@ -17,14 +17,14 @@ struct options {
 static enum err show(struct ctl *ctl)
 {
     Wire__Answer *answer = NULL;
-    struct buffer text = {0};
-    enum err err = ctl_fetch(ctl, REQUEST_XATTRS(AT_TARGET(ctl)), &answer);
+    AUTO(buffer_done) struct buffer text = {0};
 
-    if (err != ERR_OK || answer->attr == NULL) {
-        return err != ERR_OK ? err : ERR_MALFORMED;
+    TRY(ctl_fetch(ctl, REQUEST_XATTRS(AT_TARGET(ctl)), &answer));
+    if (answer->attr == NULL) {
+        return ERR_MALFORMED;
     }
     const ProtobufCBinaryData acl = answer->effective_acl;
-    (void)acl_print(acl.data, acl.len, &text);
+    acl_print(acl.data, acl.len, &text);
     if (ctl->json) {
         ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("acl", text),
                               FIELD("aversion", answer->attr->aversion),
@@ -36,7 +36,6 @@ static enum err show(struct ctl *ctl)
         (void)printf("No ACL is set: the mode of the node, %03o, applies to ZooKeeper clients.\n",
                      answer->attr->mode & 0777u);
     }
-    buffer_done(&text);
     return ERR_OK;
 }
 
@@ -44,33 +43,32 @@ static enum err show(struct ctl *ctl)
 static void warn_if_narrower(struct ctl *ctl)
 {
     Wire__Answer *answer = NULL;
-    struct buffer text = {0};
+    AUTO(buffer_done) struct buffer text = {0};
 
     if (ctl_fetch(ctl, REQUEST_XATTRS(AT_TARGET(ctl)), &answer) != ERR_OK) {
         return;
     }
     const ProtobufCBinaryData acl = answer->effective_acl;
-    if (!ctl_is_equal(acl, answer->acl) && acl_print(acl.data, acl.len, &text) == ERR_OK) {
+    if (!ctl_is_equal(acl, answer->acl)) {
+        acl_print(acl.data, acl.len, &text);
         message_print(
             LOG_LEVEL_WARN, ctl->argv[0],
             "warning: clients get only %s, because the node or a directory above it is closed "
             "to others: open it with chmod",
             ESCAPED(text));
     }
-    buffer_done(&text);
 }
 
 static enum err change(struct ctl *ctl, const struct buffer *acl)
 {
-    enum err err = ctl_ask(
+    TRY(ctl_ask(
         ctl,
         REQUEST_SETATTR(AT_TARGET(ctl), .set_acl = true, .acl = wire_bytes(acl->data, acl->len)),
-        NULL);
-
-    if (err == ERR_OK && option_is_given(ctl, "set")) {
+        NULL));
+    if (option_is_given(ctl, "set")) {
         warn_if_narrower(ctl);
     }
-    return err;
+    return ERR_OK;
 }
 
 static bool take_acl(const struct ctl *ctl, struct option_use use, void *field)

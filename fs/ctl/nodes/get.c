@@ -13,7 +13,7 @@ struct options {
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    struct buffer data = {0};
+    AUTO(buffer_done) struct buffer data = {0};
     struct node_version version;
     struct options options = {.at.zxid = 0};
 
@@ -25,14 +25,16 @@ static enum ctl_exit run(struct ctl *ctl)
     }
     const uint64_t zxid = options.at.zxid;
     enum err err = node_read(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &data, &version);
-    if (err == ERR_OK && ctl->json) {
+    if (err != ERR_OK) {
+        return moment_end(ctl, ctl->argv[0], zxid, err);
+    }
+    if (ctl->json) {
         ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("data", data),
                               FIELD("stat", ctl_json_attr(&version.attr))));
-    } else if (err == ERR_OK && data.len > 0) {
+    } else if (data.len > 0) {
         (void)fwrite(data.data, 1, data.len, stdout);
     }
-    buffer_done(&data);
-    return moment_end(ctl, ctl->argv[0], zxid, err);
+    return CTL_OK;
 }
 
 static const struct option_row rows[] = {

@@ -62,7 +62,7 @@ static void enter_link(struct ctl *ctl, uint64_t zxid)
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    struct list list = {0};
+    AUTO(list_done) struct list list = {0};
     const char *argument = ctl->argc > 0 ? ctl->argv[0] : "/";
     struct options options = {.at.zxid = 0};
 
@@ -90,7 +90,6 @@ static enum ctl_exit run(struct ctl *ctl)
             print_entries(ctl, &self, 1);
         }
     }
-    list_done(&list);
     return moment_end(ctl, argument, zxid, err);
 }
 

@@ -32,16 +32,17 @@ static enum ctl_exit move(struct ctl *ctl, struct buffer *to)
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    struct buffer to = {0};
+    AUTO(buffer_done) struct buffer to = {0};
     enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
 
     if (err != ERR_OK) {
         return ctl_fail(ctl, ctl->argv[0], err);
     }
     err = ctl_path(ctl, ctl->argv[1], &to);
-    enum ctl_exit code = err == ERR_OK ? move(ctl, &to) : ctl_fail(ctl, ctl->argv[1], err);
-    buffer_done(&to);
-    return code;
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, ctl->argv[1], err);
+    }
+    return move(ctl, &to);
 }
 
 static const struct option_row rows[] = {

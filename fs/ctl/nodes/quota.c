@@ -19,14 +19,9 @@ static enum err show(struct ctl *ctl)
 {
     Wire__Attr attr;
     Wire__Answer *answer = NULL;
-    enum err err = node_stat(ctl, AT_TARGET(ctl), &attr);
 
-    if (err == ERR_OK) {
-        err = ctl_fetch(ctl, REQUEST_STATFS(AT_TARGET(ctl)), &answer);
-    }
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(node_stat(ctl, AT_TARGET(ctl), &attr));
+    TRY(ctl_fetch(ctl, REQUEST_STATFS(AT_TARGET(ctl)), &answer));
     const Wire__Quota *quota = answer->quota;
     if (ctl->json && quota == NULL) {
         ctl_json_print(OBJECT(FLAG("set_here", false)));
@@ -63,7 +58,10 @@ static enum ctl_exit run(struct ctl *ctl)
         return CTL_FAILED;
     }
     quota->at = AT_TARGET(ctl);
-    return ctl_end(ctl, ctl->argv[0], sets ? ctl_ask(ctl, request, NULL) : show(ctl));
+    if (sets) {
+        return ctl_end(ctl, ctl->argv[0], ctl_ask(ctl, request, NULL));
+    }
+    return ctl_end(ctl, ctl->argv[0], show(ctl));
 }
 
 static const struct option_row rows[] = {

@@ -15,21 +15,18 @@ static enum err write_data(struct ctl *ctl, Wire__Request *request, const struct
     Wire__Answer *answer = NULL;
 
     write->append = wire_bytes(data->data, data->len);
-    enum err err = ctl_upload(ctl, &write->append, &write->upload, &write->upload_parts);
-    if (err == ERR_OK) {
-        err = ctl_fetch(ctl, request, &answer);
-    }
-    if (err == ERR_OK && ctl->json) {
+    TRY(ctl_upload(ctl, &write->append, &write->upload, &write->upload_parts));
+    TRY(ctl_fetch(ctl, request, &answer));
+    if (ctl->json) {
         ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("zxid", answer->zxid),
                               FIELD_IF(answer->attr != NULL, "stat", ctl_json_attr(answer->attr))));
     }
-    return err;
+    return ERR_OK;
 }
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    struct buffer data = {0};
-    enum ctl_exit code = CTL_FAILED;
+    AUTO(buffer_done) struct buffer data = {0};
     Wire__Request *request =
         REQUEST_WRITE(NULL, .truncate = true, .if_version = option_is_given(ctl, "if-version"));
 
@@ -38,13 +35,13 @@ static enum ctl_exit run(struct ctl *ctl)
     }
     enum err err = ctl_data(ctl->argv[1], FILE_BYTES_LIMIT, &data);
     if (err != ERR_OK) {
-        code = ctl_fail(ctl, ctl->argv[0], err);
-    } else if (ctl_open(ctl, ctl->argv[0], /* session */ true)) {
-        request->op->write->at = AT_TARGET(ctl);
-        code = ctl_end(ctl, ctl->argv[0], write_data(ctl, request, &data));
+        return ctl_fail(ctl, ctl->argv[0], err);
     }
-    buffer_done(&data);
-    return code;
+    if (!ctl_open(ctl, ctl->argv[0], /* session */ true)) {
+        return CTL_FAILED;
+    }
+    request->op->write->at = AT_TARGET(ctl);
+    return ctl_end(ctl, ctl->argv[0], write_data(ctl, request, &data));
 }
 
 static const struct option_row rows[] = {

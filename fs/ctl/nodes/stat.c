@@ -63,7 +63,7 @@ static void print_text(const struct ctl *ctl, const Wire__Answer *answer)
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    Wire__Answer *answer = NULL;
+    AUTO_ANSWER Wire__Answer *answer = NULL;
     struct options options = {.at.zxid = 0};
 
     if (!OPTIONS_TAKE(ctl, &options)) {
@@ -74,15 +74,17 @@ static enum ctl_exit run(struct ctl *ctl)
     }
     const uint64_t zxid = options.at.zxid;
     enum err err = node_lookup(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &answer);
-    if (err == ERR_OK && ctl->json) {
+    if (err != ERR_OK) {
+        return moment_end(ctl, ctl->argv[0], zxid, err);
+    }
+    if (ctl->json) {
         bool is_link = answer->attr->kind == WIRE__KIND__KIND_SYMLINK;
         ctl_json_print(OBJECT_ADD(ctl_json_attr(answer->attr), FIELD("path", ctl->path),
                                   FIELD_IF(is_link, "target", answer->data)));
-    } else if (err == ERR_OK) {
+    } else {
         print_text(ctl, answer);
     }
-    ctl_free(answer);
-    return moment_end(ctl, ctl->argv[0], zxid, err);
+    return CTL_OK;
 }
 
 static const struct option_row rows[] = {

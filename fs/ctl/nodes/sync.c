@@ -12,12 +12,15 @@ static enum ctl_exit run(struct ctl *ctl)
         return CTL_FAILED;
     }
     enum err err = ctl_fetch(ctl, REQUEST_SYNC(), &answer);
-    if (err == ERR_OK && ctl->json) {
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, NULL, err);
+    }
+    if (ctl->json) {
         ctl_json_print(OBJECT(FIELD("zxid", answer->zxid)));
-    } else if (err == ERR_OK) {
+    } else {
         (void)printf("%" PRIu64 "\n", answer->zxid);
     }
-    return ctl_end(ctl, NULL, err);
+    return CTL_OK;
 }
 
 const struct command command_sync = {

@@ -264,9 +264,20 @@ static enum ctl_exit read_and_compare(struct comparison *comparison, const char 
     return comparison->differs ? EXIT_DIFFERS : CTL_OK;
 }
 
+static void comparison_done(struct comparison *comparison)
+{
+    for (size_t i = 0; i < 2; i++) {
+        subtree_done(&comparison->sides[i].subtree);
+        buffer_done(&comparison->sides[i].data);
+        buffer_done(&comparison->sides[i].top);
+    }
+    json_decref(comparison->paths);
+    buffer_done(&comparison->path);
+}
+
 static enum ctl_exit run(struct ctl *ctl)
 {
-    struct comparison comparison = {.ctl = ctl};
+    AUTO(comparison_done) struct comparison comparison = {.ctl = ctl};
 
     if (!option_is_given(ctl, "at")) {
         return ctl_usage(ctl, "missing --at WHEN, the point in time to compare with");
@@ -278,15 +289,7 @@ static enum ctl_exit run(struct ctl *ctl)
         return EXIT_TROUBLE;
     }
     comparison.paths = ctl->json ? json_array() : NULL;
-    enum ctl_exit code = read_and_compare(&comparison, ctl->argv[0]);
-    for (size_t i = 0; i < 2; i++) {
-        subtree_done(&comparison.sides[i].subtree);
-        buffer_done(&comparison.sides[i].data);
-        buffer_done(&comparison.sides[i].top);
-    }
-    json_decref(comparison.paths);
-    buffer_done(&comparison.path);
-    return code;
+    return read_and_compare(&comparison, ctl->argv[0]);
 }
 
 static const struct option_row rows[] = {

@@ -103,27 +103,25 @@ static json_t *make_json(const Wire__History *history, const struct busiest *bus
 
 static enum err show(struct ctl *ctl)
 {
-    struct journal journal = {.ctl = ctl, .scope = (const char *)ctl->path.data};
+    AUTO(journal_done) struct journal journal = {.ctl = ctl, .scope = (const char *)ctl->path.data};
     Wire__Answer *answer = NULL;
     enum err err = ctl_fetch(ctl, REQUEST_HISTORY_READ(AT_TARGET(ctl)), &answer);
 
     if (err == ERR_NO_HISTORY) {
         /* Look up the path only to get an error if it does not exist. */
-        err = ctl_ask(ctl, REQUEST_LOOKUP(AT_TARGET(ctl)), NULL);
-    } else if (err == ERR_OK) {
-        err = journal_read(&journal, SAMPLE_MAX);
+        TRY(ctl_ask(ctl, REQUEST_LOOKUP(AT_TARGET(ctl)), NULL));
+    } else {
+        TRY(err);
+        TRY(journal_read(&journal, SAMPLE_MAX));
     }
-    if (err == ERR_OK) {
-        const Wire__History *history = answer != NULL ? answer->history : NULL;
-        const struct busiest busiest = find_busiest(&journal);
-        if (ctl->json) {
-            ctl_json_print(make_json(history, &busiest));
-        } else {
-            print_text(ctl, history, &busiest);
-        }
+    const Wire__History *history = answer != NULL ? answer->history : NULL;
+    const struct busiest busiest = find_busiest(&journal);
+    if (ctl->json) {
+        ctl_json_print(make_json(history, &busiest));
+    } else {
+        print_text(ctl, history, &busiest);
     }
-    journal_done(&journal);
-    return err;
+    return ERR_OK;
 }
 
 /* ---- setting ---- */
@@ -207,17 +205,16 @@ static bool only_adds(const Wire__LoggedChange *change, const Wire__LoggedChange
 /* Sets *out to true if the history has something of ctl->path that the present tree lacks. */
 static enum err has_versions(struct ctl *ctl, bool *out)
 {
-    struct journal journal = {.ctl = ctl, .scope = ctl_target(ctl)};
-    enum err err = journal_read(&journal, 2);
+    AUTO(journal_done) struct journal journal = {.ctl = ctl, .scope = ctl_target(ctl)};
 
     *out = false;
-    for (size_t i = 0; err == ERR_OK && !*out && i < journal.count; i++) {
+    TRY(journal_read(&journal, 2));
+    for (size_t i = 0; !*out && i < journal.count; i++) {
         *out = !only_adds(journal.changes[i].logged,
                           i + 1 < journal.count ? journal.changes[i + 1].logged : NULL);
-        err = journal_read(&journal, i + 3);
+        TRY(journal_read(&journal, i + 3));
     }
-    journal_done(&journal);
-    return err;
+    return ERR_OK;
 }
 
 /* Sets *out to true if the options move ctl->path from the history `before` into another one. Versions cannot follow. */
@@ -250,7 +247,10 @@ static enum err leaves_versions_behind(struct ctl *ctl, const Wire__History *bef
 {
     *out = is_on(before) && is_inherited(ctl, before) && !option_is_given(ctl, "inherit") &&
            !option_is_given(ctl, "forget");
-    return *out ? has_versions(ctl, out) : ERR_OK;
+    if (!*out) {
+        return ERR_OK;
+    }
+    return has_versions(ctl, out);
 }
 
 /* Refuses options that ask for a history, but would drop the versions in the present one. */
@@ -295,7 +295,10 @@ static enum ctl_exit check_limits(struct ctl *ctl, const Wire__History *before,
     bool is_shorter = op->keep_ms != 0 && op->keep_ms < before->keep_ms;
     bool is_too_small =
         op->bytes_max != 0 && op->bytes_max < before->bytes_max && op->bytes_max < before->bytes;
-    enum err err = is_shorter || is_too_small ? has_versions(ctl, &drops) : ERR_OK;
+    if (!is_shorter && !is_too_small) {
+        return CTL_OK;
+    }
+    enum err err = has_versions(ctl, &drops);
     if (err != ERR_OK || !drops) {
         return ctl_end(ctl, argument, err);
     }
@@ -409,14 +412,13 @@ static enum err create_directories(struct ctl *ctl)
 {
     const struct buffer *path = &ctl->path;
     Wire__Attr attr;
-    enum err err = ERR_OK;
 
-    for (size_t len = 1; err == ERR_OK && len <= path->len; len++) {
+    for (size_t len = 1; len <= path->len; len++) {
         if (len == path->len || path->data[len] == '/') {
-            err = node_ensure(ctl, AT_PATH(path->data, len), WIRE__KIND__KIND_DIR, &attr);
+            TRY(node_ensure(ctl, AT_PATH(path->data, len), WIRE__KIND__KIND_DIR, &attr));
         }
     }
-    return err;
+    return ERR_OK;
 }
 
 static enum ctl_exit run(struct ctl *ctl)

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "common/base/array.h"
+#include "common/node/path.h"
 
 /* The journal follows at most this number of renames within one log entry. A limit is needed because one log entry can
  * rename a node back and forth many times. */
@@ -35,34 +36,26 @@ static bool is_new_content(const Wire__LoggedChange *rename)
 /* Checks whether `logged` renamed a directory at or above journal->scope. If so, sets journal->scope to the old path
  * and journal->rename to `logged`. This is needed because the journal reads backwards in time, and older changes were
  * recorded under the old path. */
-static enum err follow_rename(struct journal *journal, const Wire__LoggedChange *logged)
+static void follow_rename(struct journal *journal, const Wire__LoggedChange *logged)
 {
     ProtobufCBinaryData scope = wire_text(journal->scope);
     ProtobufCBinaryData from = logged->path;
     ProtobufCBinaryData to = logged->to_path;
     bool is_same_entry = journal->rename != NULL && journal->rename->zxid == logged->zxid;
-    char *old = NULL;
 
     if (logged->kind != WIRE__EVENT_KIND__EVENT_RENAMED || !journal_is_within(scope, to) ||
         is_new_content(logged) ||
         (scope.len == to.len && logged->node_kind != WIRE__KIND__KIND_DIR) ||
         (is_same_entry && journal->renames == RENAMES_MAX)) {
-        return ERR_OK;
+        return;
     }
-    if (asprintf(&old, "%.*s%s", (int)from.len, (const char *)from.data, journal->scope + to.len) <
-        0) {
-        return ERR_MEMORY;
-    }
-    if (ARRAY_APPEND(&journal->scopes, old) != ERR_OK) {
-        free(old);
-        return ERR_MEMORY;
-    }
+    char *old = xprintf("%.*s%s", (int)from.len, (const char *)from.data, journal->scope + to.len);
+    ARRAY_APPEND(&journal->scopes, old);
     journal->scope = old;
     journal->rename = logged;
     journal->renames = is_same_entry ? journal->renames + 1 : 1;
     journal->next_zxid = logged->zxid;
     journal->next_skip = 0;
-    return ERR_OK;
 }
 
 static bool is_same_rename(const Wire__LoggedChange *a, const Wire__LoggedChange *b)
@@ -74,17 +67,18 @@ static bool is_same_rename(const Wire__LoggedChange *a, const Wire__LoggedChange
 /* Call this when all changes of a log entry have been read. Reverses these changes, so that the newest is first, and
  * adds their number to journal->count. If a rename among them changes journal->scope, the changes before that rename
  * are dropped. They must be read again under the old path. */
-static enum err end_entry(struct journal *journal)
+static void end_entry(struct journal *journal)
 {
     struct log_change *entry = journal->changes + journal->count;
     const Wire__LoggedChange *rename = journal->rename;
     size_t count = journal->pending;
-    enum err err = ERR_OK;
 
     /* This log entry might be read for the second time, now under the old path. In that case, drop the rename and all
      * newer changes. They were already read under the new path. */
     for (size_t i = 0; rename != NULL && i < count; i++) {
-        count = is_same_rename(entry[i].logged, rename) ? i : count;
+        if (is_same_rename(entry[i].logged, rename)) {
+            count = i;
+        }
     }
     for (size_t i = 0; i < count / 2; i++) {
         struct log_change other = entry[count - 1 - i];
@@ -92,44 +86,38 @@ static enum err end_entry(struct journal *journal)
         entry[i] = other;
     }
     journal->pending = 0;
-    for (size_t i = 0; err == ERR_OK && i < count && journal->rename == rename; i++) {
+    for (size_t i = 0; i < count && journal->rename == rename; i++) {
         journal->count++;
-        err = follow_rename(journal, entry[i].logged);
+        follow_rename(journal, entry[i].logged);
     }
-    return err;
 }
 
 /* ---- pages ---- */
 
-static enum err take_page(struct journal *journal, const Wire__Answer *page)
+static void take_page(struct journal *journal, const Wire__Answer *page)
 {
     const char *scope = journal->scope;
-    struct log_change *changes = reallocarray(
+    struct log_change *changes = xreallocarray(
         journal->changes, journal->count + journal->pending + page->n_changes + 1, sizeof *changes);
-    enum err err = ERR_OK;
 
-    if (changes == NULL) {
-        return ERR_MEMORY;
-    }
     journal->changes = changes;
     journal->next_zxid = page->next_zxid;
     journal->next_skip = page->next_skip;
     for (size_t i = 0; i < page->n_changes; i++) {
         if (journal->pending != 0 &&
             changes[journal->count].logged->zxid != page->changes[i]->zxid) {
-            err = end_entry(journal);
+            end_entry(journal);
         }
-        if (err != ERR_OK || journal->scope != scope) {
-            return err;
+        if (journal->scope != scope) {
+            return;
         }
         changes[journal->count + journal->pending++] =
             (struct log_change){.logged = page->changes[i], .scope = scope};
     }
     if (page->end && journal->pending != 0) {
-        err = end_entry(journal);
+        end_entry(journal);
     }
     journal->is_complete = page->end && journal->scope == scope;
-    return err;
 }
 
 /* True if the page makes progress: the next page starts further back in the history. */
@@ -145,20 +133,19 @@ static bool advances(const struct journal *journal, const Wire__Answer *page)
 static enum err read_page(struct journal *journal)
 {
     Wire__Answer *page = NULL;
-    enum err err =
-        answers_fetch(&journal->pages, journal->ctl,
+
+    TRY(answers_fetch(&journal->pages, journal->ctl,
                       REQUEST_LOG(AT_PATH(journal->scope, strlen(journal->scope)),
                                   .zxid = journal->next_zxid, .skip = journal->next_skip),
-                      &page);
-
-    if (err != ERR_OK) {
-        return err;
-    }
+                      &page));
     if (page->history == NULL || (!page->end && !advances(journal, page))) {
         return ERR_MALFORMED;
     }
-    journal->history = journal->history != NULL ? journal->history : page->history;
-    return take_page(journal, page);
+    if (journal->history == NULL) {
+        journal->history = page->history;
+    }
+    take_page(journal, page);
+    return ERR_OK;
 }
 
 enum err journal_read(struct journal *journal, size_t count)
@@ -179,16 +166,14 @@ enum err journal_read(struct journal *journal, size_t count)
 
 enum err journal_read_since(struct journal *journal, uint64_t zxid, size_t *out_count)
 {
-    enum err err = ERR_OK;
-
     *out_count = 0;
-    while (err == ERR_OK && *out_count == journal->count && !journal->is_complete) {
-        err = journal_read(journal, journal->count + 1);
+    while (*out_count == journal->count && !journal->is_complete) {
+        TRY(journal_read(journal, journal->count + 1));
         while (*out_count < journal->count && journal->changes[*out_count].logged->zxid > zxid) {
             ++*out_count;
         }
     }
-    return err;
+    return ERR_OK;
 }
 
 void journal_done(struct journal *journal)
@@ -206,6 +191,5 @@ void journal_done(struct journal *journal)
 
 bool journal_is_within(ProtobufCBinaryData path, ProtobufCBinaryData dir)
 {
-    return dir.len != 0 && path.len >= dir.len && memcmp(path.data, dir.data, dir.len) == 0 &&
-           (dir.len == 1 || path.len == dir.len || path.data[dir.len] == '/');
+    return dir.len != 0 && path.len != 0 && path_is_within(path.data, path.len, dir.data, dir.len);
 }

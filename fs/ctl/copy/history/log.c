@@ -78,15 +78,12 @@ static void fold_removal(struct log *log, size_t index)
 }
 
 /* With `folds`, each `rm -r` becomes one line. */
-static enum err find_removals(struct log *log, bool folds)
+static void find_removals(struct log *log, bool folds)
 {
     size_t count = 0;
 
     free(log->removals);
-    log->removals = calloc(log->count + 1, sizeof *log->removals);
-    if (log->removals == NULL) {
-        return ERR_MEMORY;
-    }
+    log->removals = xcalloc(log->count + 1, sizeof *log->removals);
     for (size_t i = log->count; folds && i-- > 0;) {
         const struct log_line *line = &log->lines[i];
         if (line->kind == LOG_LINE_REMOVED && line->last->node_kind == WIRE__KIND__KIND_DIR &&
@@ -101,7 +98,6 @@ static enum err find_removals(struct log *log, bool folds)
         }
     }
     log->count = count;
-    return ERR_OK;
 }
 
 /* One extra line is needed because the oldest line might be incomplete. */
@@ -119,23 +115,25 @@ static bool has_enough(const struct log *log)
 static enum err read_lines(struct log *log, size_t wanted, bool joins)
 {
     struct journal *journal = &log->journal;
-    enum err err = ERR_OK;
 
     do {
         size_t count = journal->count != 0 ? 2 * journal->count : wanted + 1;
         free(log->lines);
         log->lines = NULL;
-        err = journal_read(journal, count < LOG_CHANGES_MAX ? count : LOG_CHANGES_MAX);
-        if (err == ERR_OK) {
-            err = log_lines_make(journal->changes, journal->count, joins, &log->lines, &log->count);
-        }
-        if (err == ERR_OK) {
-            err = find_removals(log, joins && !journal->ctl->json);
-        }
+        TRY(journal_read(journal, count < LOG_CHANGES_MAX ? count : LOG_CHANGES_MAX));
+        TRY(log_lines_make(journal->changes, journal->count, joins, &log->lines, &log->count));
+        find_removals(log, joins && !journal->ctl->json);
         log->first = log->count > wanted ? log->count - wanted : 0;
-    } while (err == ERR_OK && !journal->is_complete && !has_enough(log) &&
-             journal->count < LOG_CHANGES_MAX);
-    return err;
+    } while (!journal->is_complete && !has_enough(log) && journal->count < LOG_CHANGES_MAX);
+    return ERR_OK;
+}
+
+static void log_done(struct log *log)
+{
+    free(log->lines);
+    free(log->removals);
+    buffer_done(&log->cell);
+    journal_done(&log->journal);
 }
 
 static bool is_complete(const struct log *log)
@@ -163,9 +161,9 @@ static const char *path_cell(struct log *log, const struct log_line *line, Proto
         path = wire_bytes(path.data + skip, path.len - skip);
     }
     buffer_clear(&log->cell);
-    enum err err = buffer_printf(&log->cell, "%s%s", ESCAPED(path),
-                                 line->last->node_kind == WIRE__KIND__KIND_DIR ? "/" : "");
-    return err == ERR_OK ? (const char *)log->cell.data : "?";
+    buffer_printf(&log->cell, "%s%s", ESCAPED(path),
+                  line->last->node_kind == WIRE__KIND__KIND_DIR ? "/" : "");
+    return (const char *)log->cell.data;
 }
 
 static void print_permissions(const Wire__LoggedChange *change)
@@ -335,18 +333,18 @@ static enum ctl_exit run(struct ctl *ctl)
         !moment_find(ctl, &ctl->path, ctl->argv[0], &newest)) {
         return ctl_failed(ctl);
     }
+    AUTO(log_done)
     struct log log = {.journal = {.ctl = ctl, .scope = (const char *)ctl->path.data}};
     enum err err = read_lines(&log, options.lines, /* joins */ !options.shows_all);
-    if (err == ERR_OK && ctl->json) {
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, ctl->argv[0], err);
+    }
+    if (ctl->json) {
         print_json(&log);
-    } else if (err == ERR_OK) {
+    } else {
         print_text(&log);
     }
-    free(log.lines);
-    free(log.removals);
-    buffer_done(&log.cell);
-    journal_done(&log.journal);
-    return ctl_end(ctl, ctl->argv[0], err);
+    return CTL_OK;
 }
 
 static const struct option_row rows[] = {

@@ -59,8 +59,8 @@ static enum err read_target(struct local_tree *local, const char *path, struct s
         return fail(local, strerror(errno));
     }
     node->attr.data_bytes = (uint64_t)len;
-    node->target = strndup(target, (size_t)len);
-    return node->target != NULL ? ERR_OK : ERR_MEMORY;
+    node->target = xstrndup(target, (size_t)len);
+    return ERR_OK;
 }
 
 static enum err add_entry(struct local_tree *local, FTSENT *entry)
@@ -73,7 +73,6 @@ static enum err add_entry(struct local_tree *local, FTSENT *entry)
         *WIRE(Attr, attr, .ino = FIRST_INO + subtree->count, .kind = kind_of_mode(status->st_mode),
               .mode = status->st_mode & ALLPERMS, .uid = status->st_uid, .gid = status->st_gid,
               .rdev = (uint32_t)status->st_rdev);
-    char *path = NULL;
 
     if (!is_top && S_ISREG(status->st_mode) && strcmp(entry->fts_name, SUBTREE_DATA_NAME) == 0) {
         subtree->nodes[dir].attr.data_bytes = (uint64_t)status->st_size;
@@ -87,24 +86,19 @@ static enum err add_entry(struct local_tree *local, FTSENT *entry)
     if (S_ISREG(status->st_mode)) {
         attr.data_bytes = (uint64_t)status->st_size;
     }
-    if (is_top) {
-        path = xstrdup("");
-    } else if (asprintf(&path, "%s/%s", subtree->nodes[dir].path, entry->fts_name) < 0) {
-        return ERR_MEMORY;
-    }
+    char *path = is_top ? xstrdup("") : xprintf("%s/%s", subtree->nodes[dir].path, entry->fts_name);
     entry->fts_number = (long)subtree->count;
-    enum err err = subtree_add(subtree, path, &attr);
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(subtree_add(subtree, path, &attr));
     struct subtree_node *node = &subtree->nodes[subtree->count - 1];
     node->stamp = stamp_of(status);
     node->data_stamp = node->stamp;
     if (S_ISLNK(status->st_mode)) {
         return read_target(local, entry->fts_accpath, node);
     }
-    return permissions_read_local(entry->fts_accpath, &node->acl) ? ERR_OK
-                                                                  : fail(local, strerror(errno));
+    if (!permissions_read_local(entry->fts_accpath, &node->acl)) {
+        return fail(local, strerror(errno));
+    }
+    return ERR_OK;
 }
 
 /* Returns the path of an entry in the form of subtree_node.path. */
@@ -162,13 +156,10 @@ static bool has_extra_data(const struct local_tree *local, const FTSENT *entry)
         (size_t)entry->fts_statp->st_size != data->len) {
         return false;
     }
-    uint8_t *found = malloc(data->len + 1);
-    int fd = open(entry->fts_accpath, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    bool is_same = found != NULL && fd >= 0 &&
-                   read(fd, found, data->len + 1) == (ssize_t)data->len &&
-                   memcmp(found, data->data, data->len) == 0;
-    free(found);
-    return disk_close(fd, is_same);
+    AUTO_FREE uint8_t *found = xmalloc(data->len + 1);
+    AUTO_CLOSE int fd = open(entry->fts_accpath, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    return fd >= 0 && read(fd, found, data->len + 1) == (ssize_t)data->len &&
+           memcmp(found, data->data, data->len) == 0;
 }
 
 /* Returns true if the entry gives way to local->extra. */
@@ -234,79 +225,74 @@ static enum err take_entry(struct local_tree *local, FTS *walk, FTSENT *entry)
     }
 }
 
-/* Sets `out` to the real path of a node, or of the file with its data. Sets subtree.path to the path for messages. */
-static enum err locate(struct local_tree *local, const struct subtree_node *node, bool of_data,
-                       struct buffer *out)
+/* Returns the real path of a node, or of the file with its data, which the caller frees. Sets subtree.path to the path for
+ * messages. */
+static char *locate(struct local_tree *local, const struct subtree_node *node, bool of_data)
 {
     const char *name = of_data && subtree_is_dir(node) ? "/" SUBTREE_DATA_NAME : "";
-    struct buffer *shown = &local->subtree.path;
-    enum err err = ERR_OK;
 
-    subtree_join(local->subtree.top, node->path, shown);
-    if (err == ERR_OK) {
-        err = buffer_printf(shown, "%s", name);
-    }
-    return err == ERR_OK ? buffer_printf(out, "%s%s%s", local->real_top, node->path, name) : err;
+    subtree_join(local->subtree.top, node->path, &local->subtree.path);
+    buffer_printf(&local->subtree.path, "%s", name);
+    return xprintf("%s%s%s", local->real_top, node->path, name);
 }
 
 static enum err examine_again(struct local_tree *local)
 {
-    struct buffer path = {0};
     struct stat status;
-    enum err err = ERR_OK;
 
-    for (size_t i = 0; err == ERR_OK && i < local->subtree.count; i++) {
+    for (size_t i = 0; i < local->subtree.count; i++) {
         const struct subtree_node *node = &local->subtree.nodes[i];
         if (is_extra(local, node->path)) {
             continue;
         }
-        buffer_clear(&path);
-        err = locate(local, node, /* of_data */ false, &path);
-        if (err == ERR_OK && (fstatat(AT_FDCWD, (const char *)path.data, &status,
-                                      i != 0 ? AT_SYMLINK_NOFOLLOW : 0) != 0 ||
-                              stamp_of(&status) != node->stamp)) {
-            err = fail(local, CHANGED);
+        AUTO_FREE char *path = locate(local, node, /* of_data */ false);
+        if (fstatat(AT_FDCWD, path, &status, i != 0 ? AT_SYMLINK_NOFOLLOW : 0) != 0 ||
+            stamp_of(&status) != node->stamp) {
+            return fail(local, CHANGED);
         }
     }
-    buffer_done(&path);
-    return err;
+    return ERR_OK;
+}
+
+static enum err take_entries(struct local_tree *local, FTS *walk)
+{
+    for (;;) {
+        errno = 0;
+        FTSENT *entry = fts_read(walk);
+        if (entry == NULL) {
+            break;
+        }
+        TRY(take_entry(local, walk, entry));
+    }
+    if (errno != 0) {
+        return fail(local, strerror(errno));
+    }
+    return add_extra(local);
 }
 
 enum err local_tree_read(struct local_tree *local)
 {
     struct subtree *subtree = &local->subtree;
-    enum err err = ERR_OK;
+    struct stat status;
 
     subtree_join(subtree->top, "", &subtree->path);
-    if (err != ERR_OK) {
-        return err;
-    }
-    struct stat status;
     if (local->key_file != NULL && stat(local->key_file, &status) == 0 && S_ISREG(status.st_mode)) {
         local->key_bytes = (size_t)status.st_size;
     }
     /* A file needs no real path, and one behind /dev/stdin might have none. */
     bool is_dir = stat(subtree->top, &status) == 0 && S_ISDIR(status.st_mode);
-    local->real_top = is_dir ? realpath(subtree->top, NULL) : strdup(subtree->top);
+    local->real_top = is_dir ? realpath(subtree->top, NULL) : xstrdup(subtree->top);
     char *tops[] = {local->real_top, NULL};
     FTS *walk =
         tops[0] != NULL ? fts_open(tops, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL) : NULL;
     if (walk == NULL) {
         return fail(local, strerror(errno));
     }
-    for (FTSENT *entry = NULL; err == ERR_OK;) {
-        errno = 0;
-        if ((entry = fts_read(walk)) == NULL) {
-            err = errno != 0 ? fail(local, strerror(errno)) : add_extra(local);
-            break;
-        }
-        err = take_entry(local, walk, entry);
-    }
+    enum err err = take_entries(local, walk);
     (void)fts_close(walk);
-    if (err == ERR_OK) {
-        err = subtree_arrange(subtree);
-    }
-    return err == ERR_OK ? examine_again(local) : err;
+    TRY(err);
+    TRY(subtree_arrange(subtree));
+    return examine_again(local);
 }
 
 void local_tree_done(struct local_tree *local)
@@ -323,44 +309,39 @@ static enum err read_open_file(struct local_tree *local, int fd, const struct su
 {
     struct stat status;
     ssize_t count = 1;
+    uint8_t *to = buffer_reserve(out, len);
 
-    if (buffer_reserve(out, len) == NULL) {
-        return ERR_MEMORY;
-    }
     while (count > 0 && out->len < len) {
-        count = pread(fd, out->data + out->len, len - out->len, (off_t)(at + out->len));
+        count = pread(fd, to + out->len, len - out->len, (off_t)(at + out->len));
         out->len += count > 0 ? (size_t)count : 0;
     }
     if (count < 0 || fstat(fd, &status) != 0) {
         return fail(local, strerror(errno));
     }
-    bool is_same = out->len == len && stamp_of(&status) == node->data_stamp;
-    return is_same ? ERR_OK : fail(local, CHANGED);
+    if (out->len != len || stamp_of(&status) != node->data_stamp) {
+        return fail(local, CHANGED);
+    }
+    return ERR_OK;
 }
 
 static enum err read_range(struct local_tree *local, const struct subtree_node *node, uint64_t at,
                            size_t bytes_max, struct buffer *out)
 {
     size_t len = MIN(node->attr.data_bytes - at, bytes_max);
-    struct buffer path = {0};
 
     buffer_clear(out);
     if (is_extra(local, node->path)) {
-        return buffer_append(out, local->extra.data->data + at, len);
+        buffer_append(out, local->extra.data->data + at, len);
+        return ERR_OK;
     }
-    enum err err = locate(local, node, /* of_data */ true, &path);
-    if (err == ERR_OK) {
-        /* O_NONBLOCK, in case a fifo has replaced the file. */
-        int fd = open((const char *)path.data,
-                      O_RDONLY | O_CLOEXEC | O_NONBLOCK | (node->path[0] != '\0' ? O_NOFOLLOW : 0));
-        err =
-            fd >= 0 ? read_open_file(local, fd, node, at, len, out) : fail(local, strerror(errno));
-        if (fd >= 0) {
-            (void)close(fd);
-        }
+    AUTO_FREE char *path = locate(local, node, /* of_data */ true);
+    /* O_NONBLOCK, in case a fifo has replaced the file. */
+    AUTO_CLOSE int fd =
+        open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | (node->path[0] != '\0' ? O_NOFOLLOW : 0));
+    if (fd < 0) {
+        return fail(local, strerror(errno));
     }
-    buffer_done(&path);
-    return err;
+    return read_open_file(local, fd, node, at, len, out);
 }
 
 enum err local_tree_chunk(struct local_tree *local, const struct subtree_node *node,
@@ -378,17 +359,15 @@ enum err local_tree_head(struct local_tree *local, const struct subtree_node *no
 enum err local_tree_data(struct local_tree *local, const struct subtree_node *node,
                          struct buffer *out)
 {
-    struct buffer chunk = {0};
-    enum err err = ERR_OK;
+    AUTO(buffer_done) struct buffer chunk = {0};
 
     buffer_clear(out);
-    for (uint32_t i = 0; err == ERR_OK && (uint64_t)i * DATA_CHUNK_BYTES < node->attr.data_bytes;
-         i++) {
-        err = local_tree_chunk(local, node, i, &chunk);
-        if (err == ERR_OK) {
-            err = buffer_append(out, chunk.data, chunk.len);
-        }
+    if (node->attr.data_bytes > FILE_BYTES_LIMIT) {
+        return ERR_FILE_TOO_BIG;
     }
-    buffer_done(&chunk);
-    return err;
+    for (uint32_t i = 0; (uint64_t)i * DATA_CHUNK_BYTES < node->attr.data_bytes; i++) {
+        TRY(local_tree_chunk(local, node, i, &chunk));
+        buffer_append(out, chunk.data, chunk.len);
+    }
+    return ERR_OK;
 }

@@ -30,12 +30,12 @@ struct local_tree {
     const char *why; /* after ERR_IO: what is wrong with the local path subtree.path */
 };
 
-/* Reads the names, metadata and access ACLs. Follows symbolic links only on the way to the top, and only once. Fails with ERR_IO, ERR_MEMORY, or ERR_TOO_BIG
+/* Reads the names, metadata and access ACLs. Follows symbolic links only on the way to the top, and only once. Fails with ERR_IO, or ERR_TOO_BIG
  * if there are more than SUBTREE_NODES_MAX nodes. */
 enum err local_tree_read(struct local_tree *local);
 void local_tree_done(struct local_tree *local);
 
-/* Sets `out` to the chunk with this number of a node's data. Fails with ERR_MEMORY, or with ERR_IO if the file cannot be
+/* Sets `out` to the chunk with this number of a node's data. Fails with ERR_IO if the file cannot be
  * read or has changed since local_tree_read. */
 enum err local_tree_chunk(struct local_tree *local, const struct subtree_node *node,
                           uint32_t number, struct buffer *out);
@@ -44,6 +44,6 @@ enum err local_tree_chunk(struct local_tree *local, const struct subtree_node *n
 enum err local_tree_head(struct local_tree *local, const struct subtree_node *node,
                          size_t bytes_max, struct buffer *out);
 
-/* The same for all of a node's data. */
+/* The same for all of a node's data. Fails with ERR_FILE_TOO_BIG above FILE_BYTES_LIMIT. */
 enum err local_tree_data(struct local_tree *local, const struct subtree_node *node,
                          struct buffer *out);

@@ -41,23 +41,20 @@ void plan_add(struct plan *plan, size_t node, Wire__Part *part)
         return;
     }
     (void)plan_check(plan, node, node_pack_part(part, &plan->packed));
-    (void)plan_check(plan, node, buffer_append_be64(&plan->subjects, node));
+    buffer_append_be64(&plan->subjects, node);
     if (plan->subjects.len / 8 > MULTI_PARTS_LIMIT) {
         (void)plan_check(plan, SUBTREE_NONE, ERR_TOO_BIG);
     }
 }
 
 /* Puts a slash and a name before the text. */
-static enum err prepend(struct buffer *path, const char *name, size_t len)
+static void prepend(struct buffer *path, const char *name, size_t len)
 {
-    if (buffer_reserve(path, len + 1) == NULL) {
-        return ERR_MEMORY;
-    }
+    (void)buffer_reserve(path, len + 1);
     memmove(path->data + len + 1, path->data, path->len);
     path->data[0] = '/';
     memcpy(path->data + 1, name, len);
     path->len += len + 1;
-    return ERR_OK;
 }
 
 ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot)
@@ -65,10 +62,9 @@ ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot)
     struct buffer *path = &plan->paths[slot];
     const char *top = plan->current->top;
     size_t above_len = (size_t)(strrchr(top, '/') - top);
-    enum err err = ERR_OK;
 
     buffer_clear(path);
-    for (size_t at = node; err == ERR_OK && at != SUBTREE_NONE; at = plan->nodes[at].parent) {
+    for (size_t at = node; at != SUBTREE_NONE; at = plan->nodes[at].parent) {
         const char *name = plan->nodes[at].name;
         char temporary[48];
         if (name == NULL) {
@@ -76,29 +72,26 @@ ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot)
             name = temporary;
         }
         if (name[0] != '\0' || at == node) { /* Only the root has an empty name. */
-            err = prepend(path, name, strlen(name));
+            prepend(path, name, strlen(name));
         }
     }
-    if (err == ERR_OK && above_len != 0) {
-        err = prepend(path, top + 1, above_len - 1);
+    if (above_len != 0) {
+        prepend(path, top + 1, above_len - 1);
     }
-    (void)plan_check(plan, node, err);
     return wire_bytes(path->data, path->len);
 }
 
 void plan_describe(struct plan *plan, size_t node, const char *format, ...)
 {
     struct buffer *why = &plan->nodes[node].why;
-    char *text = NULL;
     va_list arguments;
 
     va_start(arguments, format);
-    int len = vasprintf(&text, format, arguments);
+    AUTO_FREE char *text = xvprintf(format, arguments);
     va_end(arguments);
-    if (plan_check(plan, node, len < 0 ? ERR_MEMORY : ERR_OK)) {
-        (void)plan_check(plan, node, buffer_printf(why, "%s%s", why->len != 0 ? ", " : "", text));
+    if (plan->err == ERR_OK) {
+        buffer_printf(why, "%s%s", why->len != 0 ? ", " : "", text);
     }
-    free(len < 0 ? NULL : text);
 }
 
 void plan_permit(struct plan *plan, size_t node, uint32_t bits)
@@ -404,13 +397,13 @@ static bool holds_edited_name(const struct plan *plan, size_t index)
 
 /* Returns the node that occupies the name of the node `wanted_index` in the directory `parent`, or SUBTREE_NONE. That is
  * the node that had this name before the plan, or one that was exchanged for it, unless the plan has moved or removed it. */
-static size_t find_occupant(struct plan *plan, size_t wanted_index, size_t parent)
+static size_t find_occupant(const struct plan *plan, size_t wanted_index, size_t parent)
 {
     const struct subtree_node *wanted = &plan->wanted->nodes[wanted_index];
     size_t found = plan->current->count != 0 ? 0 : SUBTREE_NONE;
 
     if (wanted_index != 0) {
-        (void)plan_check(plan, parent, plan_match_child(plan->current, parent, wanted, &found));
+        found = plan_match_child(plan->current, parent, wanted);
     }
     if (found == SUBTREE_NONE) {
         return found;
@@ -563,17 +556,16 @@ static bool place(struct plan *plan, size_t wanted_index)
 
 static void place_all(struct plan *plan)
 {
-    struct buffer later = {0};
+    AUTO(buffer_done) struct buffer later = {0};
 
     for (size_t i = 0; plan->err == ERR_OK && i < plan->wanted->count; i++) {
         if (!place(plan, i)) {
-            (void)plan_check(plan, SUBTREE_NONE, buffer_append_be64(&later, i));
+            buffer_append_be64(&later, i);
         }
     }
     for (size_t at = 0; plan->err == ERR_OK && at < later.len; at += 8) {
         CHECK(place(plan, get_be64(later.data + at)));
     }
-    buffer_done(&later);
 }
 
 /* ---- the plan ---- */
@@ -589,11 +581,7 @@ static void expect_contents(struct plan *plan)
 
 static void add_parts(struct plan *plan)
 {
-    plan->err =
-        plan_match(plan->wanted, plan->current, &plan->user, makes_edits(plan), plan->matches);
-    if (plan->err != ERR_OK) {
-        return;
-    }
+    plan_match(plan->wanted, plan->current, &plan->user, makes_edits(plan), plan->matches);
     make_model(plan);
     mark_switched(plan);
     mark_edited(plan);
@@ -615,10 +603,7 @@ static void add_parts(struct plan *plan)
 
 static void add_missing_parts(struct plan *plan)
 {
-    plan->err = plan_match_missing(plan->wanted, plan->current, plan->matches);
-    if (plan->err != ERR_OK) {
-        return;
-    }
+    plan_match_missing(plan->wanted, plan->current, plan->matches);
     make_model(plan);
     for (size_t i = 0; plan->err == ERR_OK && i < plan->wanted->count; i++) {
         const struct subtree_node *wanted = &plan->wanted->nodes[i];
@@ -659,8 +644,8 @@ static bool must_stay_unchanged(const struct plan *plan, size_t index)
  * Otherwise two puts at once could leave a mixture, because each changes only what differed when it read the subtree. */
 static void prepend_checks(struct plan *plan)
 {
-    struct buffer packed = plan->packed;
-    struct buffer subjects = plan->subjects;
+    AUTO(buffer_done) struct buffer packed = plan->packed;
+    AUTO(buffer_done) struct buffer subjects = plan->subjects;
     bool guards_kept =
         plan->local != NULL && plan->current->count + subjects.len / 8 < MULTI_PARTS_LIMIT;
 
@@ -677,22 +662,16 @@ static void prepend_checks(struct plan *plan)
                      PART(CHECK, Check, check, .at = AT_INO(attr->ino), .azxid = attr->azxid));
         }
     }
-    (void)plan_check(plan, SUBTREE_NONE, buffer_append(&plan->packed, packed.data, packed.len));
-    (void)plan_check(plan, SUBTREE_NONE,
-                     buffer_append(&plan->subjects, subjects.data, subjects.len));
-    buffer_done(&packed);
-    buffer_done(&subjects);
+    buffer_append(&plan->packed, packed.data, packed.len);
+    buffer_append(&plan->subjects, subjects.data, subjects.len);
 }
 
 enum err plan_make(struct plan *plan)
 {
     plan->failed = SUBTREE_NONE;
-    plan->matches = calloc(plan->wanted->count + 1, sizeof *plan->matches);
-    plan->node_of = calloc(plan->wanted->count + 1, sizeof *plan->node_of);
-    plan->nodes = calloc(plan->wanted->count + plan->current->count + 1, sizeof *plan->nodes);
-    if (plan->matches == NULL || plan->node_of == NULL || plan->nodes == NULL) {
-        return ERR_MEMORY;
-    }
+    plan->matches = xcalloc(plan->wanted->count + 1, sizeof *plan->matches);
+    plan->node_of = xcalloc(plan->wanted->count + 1, sizeof *plan->node_of);
+    plan->nodes = xcalloc(plan->wanted->count + plan->current->count + 1, sizeof *plan->nodes);
     if (plan->only_missing) {
         add_missing_parts(plan);
     } else {

@@ -158,7 +158,7 @@ static void add_create_with_data(struct plan *plan, size_t index, Wire__CreateOp
 {
     const struct subtree_node *wanted = &plan->wanted->nodes[plan->nodes[index].wanted];
     struct source source = choose_source(plan, index, op.kind != WIRE__KIND__KIND_DIR);
-    struct buffer path = {0};
+    AUTO(buffer_done) struct buffer path = {0};
     Wire__Address from = past_address(plan, index, &path);
 
     op.from = copies_nodes(plan) ? &from : NULL;
@@ -167,7 +167,6 @@ static void add_create_with_data(struct plan *plan, size_t index, Wire__CreateOp
     op.data = source.bytes.len != 0 ? wire_bytes(source.bytes.data, source.bytes.len) : op.data;
     add_create(plan, index, &op);
     buffer_done(&source.bytes);
-    buffer_done(&path);
 }
 
 void plan_create(struct plan *plan, size_t index)
@@ -215,8 +214,8 @@ static bool must_compare_data(const struct content *content)
 static bool has_wanted_data(const struct content *content)
 {
     struct plan *plan = content->plan;
-    struct buffer old = {0};
-    struct buffer now = {0};
+    AUTO(buffer_done) struct buffer old = {0};
+    AUTO(buffer_done) struct buffer now = {0};
     uint64_t bytes = content->wanted->attr.data_bytes;
 
     if (is_new(content)) {
@@ -236,8 +235,6 @@ static bool has_wanted_data(const struct content *content)
     }
     bool is_equal = err == ERR_OK && old.len == now.len && memcmp(old.data, now.data, old.len) == 0;
     (void)plan_check(plan, content->index, err == ERR_ACCESS ? ERR_OK : err);
-    buffer_done(&old);
-    buffer_done(&now);
     return is_equal;
 }
 
@@ -245,7 +242,7 @@ static void restore_data(struct content *content)
 {
     struct plan *plan = content->plan;
     const Wire__Attr *attr = &content->wanted->attr;
-    struct buffer path = {0};
+    AUTO(buffer_done) struct buffer path = {0};
 
     if (attr->kind > WIRE__KIND__KIND_DIR || has_wanted_data(content)) {
         return;
@@ -267,7 +264,6 @@ static void restore_data(struct content *content)
                   .same_face = plan->local != NULL && !fills_file, .if_version = checks_version,
                   .version = checks_version ? content->current->attr.version : 0));
     buffer_done(&source.bytes);
-    buffer_done(&path);
     content->loses_privileges = true;
     if (!is_new(content)) {
         plan->lost_bytes += content->current->attr.data_bytes;
@@ -330,7 +326,7 @@ static bool has_lower_counters(const struct content *content)
 static void restore_kind(struct content *content)
 {
     struct plan *plan = content->plan;
-    struct buffer path = {0};
+    AUTO(buffer_done) struct buffer path = {0};
 
     if (is_new(content) || !copies_nodes(plan)) {
         return;
@@ -342,7 +338,6 @@ static void restore_kind(struct content *content)
     }
     Wire__Address from = past_address(plan, content->index, &path);
     add_setattr(content, WIRE(SetattrOp, setattr_op, .from = &from));
-    buffer_done(&path);
     if (content->changes_kind) {
         plan_describe(plan, content->index, "kind of node");
     } else if (node_creates(&content->current->attr) < node_creates(&content->wanted->attr) &&
@@ -484,12 +479,10 @@ static bool dir_has_zookeeper_acl(const struct plan *plan, const struct subtree_
     const struct subtree *current = plan->current;
     const Wire__Attr *dir =
         node != current->nodes ? &current->nodes[node->parent].attr : &plan->above;
-    Wire__Answer *answer = NULL;
+    AUTO_ANSWER Wire__Answer *answer = NULL;
     enum err err = ctl_ask(current->ctl, REQUEST_XATTRS(AT_INO(dir->ino)), &answer);
-    bool has_acl = err != ERR_OK || !acl_is_open(answer->acl.data, answer->acl.len);
 
-    ctl_free(answer);
-    return has_acl;
+    return err != ERR_OK || !acl_is_open(answer->acl.data, answer->acl.len);
 }
 
 /* Gives a file of `put` the attributes that the replaced file would have kept through a write, if the user can read
@@ -497,7 +490,7 @@ static bool dir_has_zookeeper_acl(const struct plan *plan, const struct subtree_
 static void keep_xattrs(const struct content *content)
 {
     const struct subtree_node *replaced = content->node->replaced;
-    Wire__Answer *old = NULL;
+    AUTO_ANSWER Wire__Answer *old = NULL;
 
     if (replaced == NULL) {
         return;
@@ -513,7 +506,6 @@ static void keep_xattrs(const struct content *content)
     if (old != NULL && old->acl_of_mode && dir_has_zookeeper_acl(content->plan, replaced)) {
         add_setattr(content, WIRE(SetattrOp, setattr_op, .set_acl = true));
     }
-    ctl_free(old);
 }
 
 static void restore_zookeeper_acl(const struct content *content, const Wire__Answer *wanted,
@@ -552,42 +544,46 @@ static bool has_wanted_xattrs(const struct content *content)
            (has_same_acl && !wanted->has_xattrs && !current->has_xattrs);
 }
 
-static void restore_xattrs(const struct content *content)
+static enum err copy_xattrs(const struct content *content)
 {
     struct plan *plan = content->plan;
-    Wire__Answer *wanted = NULL;
-    Wire__Answer *current = NULL;
+    AUTO_ANSWER Wire__Answer *wanted = NULL;
+    AUTO_ANSWER Wire__Answer *current = NULL;
 
-    if (plan->local != NULL) {
+    TRY(subtree_xattrs(plan->wanted, content->wanted, &wanted));
+    if (is_new(content)) {
+        (void)add_xattrs(content, wanted, NULL);
+        return ERR_OK;
+    }
+    enum err err = subtree_xattrs(plan->current, content->current, &current);
+    /* The current mode might deny even the owner read access to the node's attributes. The plan must still work,
+     * because the owner is allowed to change the mode. So set all wanted attributes without comparing them. */
+    if (err == ERR_ACCESS && is_own(content)) {
+        (void)add_xattrs(content, wanted, NULL);
+        return ERR_OK;
+    }
+    TRY(err);
+    if (add_xattrs(content, wanted, current)) {
+        plan_describe(plan, content->index, "attributes");
+    }
+    if (content->changes_kind || !subtree_has_same_acl(wanted, current)) {
+        restore_zookeeper_acl(content, wanted, current);
+    }
+    return ERR_OK;
+}
+
+static void restore_xattrs(const struct content *content)
+{
+    if (content->plan->local != NULL) {
         keep_xattrs(content);
         return;
     }
     if (is_new(content) && content->node->passes_acl && subtree_is_dir(content->wanted)) {
         (void)add_xattr(content, wire_text(POSIX_ACL_DEFAULT), NULL);
     }
-    if (has_wanted_xattrs(content)) {
-        return;
+    if (!has_wanted_xattrs(content)) {
+        (void)plan_check(content->plan, content->index, copy_xattrs(content));
     }
-    enum err err = subtree_xattrs(plan->wanted, content->wanted, &wanted);
-    if (err == ERR_OK && !is_new(content)) {
-        err = subtree_xattrs(plan->current, content->current, &current);
-    }
-    if (err == ERR_OK && add_xattrs(content, wanted, current) && !is_new(content)) {
-        plan_describe(plan, content->index, "attributes");
-    }
-    if (err == ERR_OK && current != NULL &&
-        (content->changes_kind || !subtree_has_same_acl(wanted, current))) {
-        restore_zookeeper_acl(content, wanted, current);
-    }
-    /* The current mode might deny even the owner read access to the node's attributes. The plan must still work,
-     * because the owner is allowed to change the mode. So set all wanted attributes without comparing them. */
-    if (err == ERR_ACCESS && wanted != NULL && is_own(content)) {
-        err = ERR_OK;
-        (void)add_xattrs(content, wanted, NULL);
-    }
-    (void)plan_check(plan, content->index, err);
-    ctl_free(wanted);
-    ctl_free(current);
 }
 
 /* ---- ACL and mode ---- */

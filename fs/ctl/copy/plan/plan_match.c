@@ -32,13 +32,13 @@ struct matching {
 
 /* ---- indexes by inode number ---- */
 
-static enum err index_add(struct omap *map, uint64_t ino, size_t index)
+static void index_add(struct omap *map, uint64_t ino, size_t index)
 {
     uint8_t key[16];
 
     put_be64(key, ino);
     put_be64(key + 8, index);
-    return omap_put(map, key, sizeof key, "", 0);
+    omap_put(map, key, sizeof key, "", 0);
 }
 
 /* Returns the lowest index that is stored for `ino` and is at least `from`, or SUBTREE_NONE. */
@@ -52,16 +52,13 @@ static size_t index_find(const struct omap *map, uint64_t ino, size_t from)
     return entry != NULL && get_be64(entry->key) == ino ? get_be64(entry->key + 8) : SUBTREE_NONE;
 }
 
-static enum err index_all(struct omap *map, const struct subtree *subtree)
+static void index_all(struct omap *map, const struct subtree *subtree)
 {
-    enum err err = ERR_OK;
-
-    for (size_t i = 1; err == ERR_OK && i < subtree->count; i++) {
+    for (size_t i = 1; i < subtree->count; i++) {
         if (!subtree->nodes[i].is_unrecorded) {
-            err = index_add(map, subtree->nodes[i].attr.ino, i);
+            index_add(map, subtree->nodes[i].attr.ino, i);
         }
     }
-    return err;
 }
 
 /* ---- candidates ---- */
@@ -140,7 +137,7 @@ static bool is_substitute(const struct matching *matching, size_t index)
 }
 
 /* Matches a wanted name with one of the current nodes, or with none. */
-static enum err record_match(struct matching *matching, size_t index, size_t current)
+static void record_match(struct matching *matching, size_t index, size_t current)
 {
     uint64_t ino = matching->wanted->nodes[index].attr.ino;
     size_t first = index_find(matching->firsts, ino, 0);
@@ -150,91 +147,94 @@ static enum err record_match(struct matching *matching, size_t index, size_t cur
     if (current != SUBTREE_NONE) {
         matching->is_used[current] = true;
     }
-    return first == SUBTREE_NONE ? index_add(matching->firsts, ino, index) : ERR_OK;
+    if (first == SUBTREE_NONE) {
+        index_add(matching->firsts, ino, index);
+    }
 }
 
 /* ---- the passes ---- */
 
-static enum err find_namesake(struct matching *matching, size_t index)
+static void find_namesake(struct matching *matching, size_t index)
 {
     const struct subtree_node *wanted = &matching->wanted->nodes[index];
     struct plan_match *match = &matching->matches[index];
     size_t *namesake = &matching->namesakes[index];
-    enum err err = ERR_OK;
 
     *match = (struct plan_match){.current = SUBTREE_NONE, .first = SUBTREE_NONE};
     *namesake = index == 0 && matching->current->count != 0 ? 0 : SUBTREE_NONE;
     if (index != 0) {
         const struct plan_match *dir = &matching->matches[wanted->parent];
         match->is_skipped = dir->is_skipped;
-        err = plan_match_child(matching->current, dir->current, wanted, namesake);
+        *namesake = plan_match_child(matching->current, dir->current, wanted);
     }
     if (*namesake != SUBTREE_NONE && matching->current->nodes[*namesake].is_unrecorded) {
         match->is_skipped = true;
     }
-    return err;
 }
 
-static enum err match_directory(struct matching *matching, size_t index)
+static void match_directory(struct matching *matching, size_t index)
 {
-    enum err err = find_namesake(matching, index);
-
-    if (err != ERR_OK || matching->matches[index].is_skipped ||
+    find_namesake(matching, index);
+    if (matching->matches[index].is_skipped ||
         !may_have_children(&matching->wanted->nodes[index])) {
-        return err;
+        return;
     }
     if (matching->pins[index] != SUBTREE_NONE) {
-        return record_match(matching, index, matching->pins[index]);
+        record_match(matching, index, matching->pins[index]);
+        return;
     }
     size_t current = find_moved(matching, index);
     if (current == SUBTREE_NONE && is_substitute(matching, index)) {
         current = matching->namesakes[index];
     }
-    return record_match(matching, index, current);
+    record_match(matching, index, current);
 }
 
-static enum err match_unmoved(struct matching *matching, size_t index)
+static void match_unmoved(struct matching *matching, size_t index)
 {
     size_t namesake = matching->namesakes[index];
     bool is_unmoved =
         namesake != SUBTREE_NONE && !matching->is_used[namesake] &&
         matching->current->nodes[namesake].attr.ino == matching->wanted->nodes[index].attr.ino;
 
-    return is_unmoved ? record_match(matching, index, namesake) : ERR_OK;
+    if (is_unmoved) {
+        record_match(matching, index, namesake);
+    }
 }
 
-static enum err match_moved(struct matching *matching, size_t index)
+static void match_moved(struct matching *matching, size_t index)
 {
     size_t current = find_moved(matching, index);
 
-    return current != SUBTREE_NONE ? record_match(matching, index, current) : ERR_OK;
+    if (current != SUBTREE_NONE) {
+        record_match(matching, index, current);
+    }
 }
 
-static enum err match_rest(struct matching *matching, size_t index)
+static void match_rest(struct matching *matching, size_t index)
 {
     uint64_t ino = matching->wanted->nodes[index].attr.ino;
     size_t first = index_find(matching->firsts, ino, 0);
     size_t namesake = matching->namesakes[index];
 
     if (first == SUBTREE_NONE) {
-        return record_match(matching, index,
-                            is_substitute(matching, index) ? namesake : SUBTREE_NONE);
+        record_match(matching, index, is_substitute(matching, index) ? namesake : SUBTREE_NONE);
+        return;
     }
     const struct subtree_node *nodes = matching->current->nodes;
     size_t node = matching->matches[first].current;
     bool is_linked = namesake != SUBTREE_NONE && node != SUBTREE_NONE &&
                      !matching->is_used[namesake] &&
                      nodes[namesake].attr.ino == nodes[node].attr.ino;
-    return record_match(matching, index, is_linked ? namesake : SUBTREE_NONE);
+    record_match(matching, index, is_linked ? namesake : SUBTREE_NONE);
 }
 
-static enum err run_passes(struct matching *matching)
+static void run_passes(struct matching *matching)
 {
-    enum err (*const passes[])(struct matching *, size_t) = {match_unmoved, match_moved,
-                                                             match_rest};
+    void (*const passes[])(struct matching *, size_t) = {match_unmoved, match_moved, match_rest};
     const struct plan_match *matches = matching->matches;
-    enum err err = index_all(matching->current_ino, matching->current);
 
+    index_all(matching->current_ino, matching->current);
     for (size_t i = 0; i < matching->current->count; i++) {
         matching->is_used[i] = matching->current->nodes[i].is_replaced;
     }
@@ -243,24 +243,21 @@ static enum err run_passes(struct matching *matching)
             matching->is_used[matching->pins[i]] = true;
         }
     }
-    if (err == ERR_OK) {
-        err = index_all(matching->wanted_ino, matching->wanted);
-    }
-    for (size_t i = 0; err == ERR_OK && i < matching->wanted->count; i++) {
-        err = match_directory(matching, i);
+    index_all(matching->wanted_ino, matching->wanted);
+    for (size_t i = 0; i < matching->wanted->count; i++) {
+        match_directory(matching, i);
     }
     for (size_t pass = 0; pass < sizeof passes / sizeof passes[0]; pass++) {
-        for (size_t i = 0; err == ERR_OK && i < matching->wanted->count; i++) {
+        for (size_t i = 0; i < matching->wanted->count; i++) {
             if (matches[i].first == SUBTREE_NONE && !matches[i].is_skipped) {
-                err = passes[pass](matching, i);
+                passes[pass](matching, i);
             }
         }
     }
-    return err;
 }
 
-static enum err match_all(const struct subtree *wanted, const struct subtree *current,
-                          const struct plan_user *user, const size_t *pins, struct plan_match *out)
+static void match_all(const struct subtree *wanted, const struct subtree *current,
+                      const struct plan_user *user, const size_t *pins, struct plan_match *out)
 {
     struct matching matching = {
         .wanted = wanted,
@@ -268,24 +265,19 @@ static enum err match_all(const struct subtree *wanted, const struct subtree *cu
         .user = user,
         .pins = pins,
         .matches = out,
-        .namesakes = calloc(wanted->count + 1, sizeof(size_t)),
-        .is_used = calloc(current->count + 1, sizeof(bool)),
+        .namesakes = xcalloc(wanted->count + 1, sizeof(size_t)),
+        .is_used = xcalloc(current->count + 1, sizeof(bool)),
         .current_ino = omap_new(),
         .wanted_ino = omap_new(),
         .firsts = omap_new(),
     };
-    enum err err = ERR_MEMORY;
 
-    if (matching.namesakes != NULL && matching.is_used != NULL && matching.current_ino != NULL &&
-        matching.wanted_ino != NULL && matching.firsts != NULL) {
-        err = run_passes(&matching);
-    }
+    run_passes(&matching);
     free(matching.namesakes);
     free(matching.is_used);
     omap_free(matching.current_ino);
     omap_free(matching.wanted_ino);
     omap_free(matching.firsts);
-    return err;
 }
 
 /* ---- directories that stay ---- */
@@ -301,19 +293,16 @@ bool plan_match_is_edit(const struct subtree_node *wanted, const struct subtree_
 }
 
 /* Collects the directories that hold unrecorded nodes. Those move only together with their directory. */
-static enum err index_holders(const struct subtree *current, struct omap *out)
+static void index_holders(const struct subtree *current, struct omap *out)
 {
-    enum err err = ERR_OK;
-
-    for (size_t i = 0; err == ERR_OK && i < current->count; i++) {
+    for (size_t i = 0; i < current->count; i++) {
         size_t at = current->nodes[i].is_unrecorded ? current->nodes[i].parent : SUBTREE_NONE;
-        while (err == ERR_OK && at != SUBTREE_NONE &&
+        while (at != SUBTREE_NONE &&
                index_find(out, current->nodes[at].attr.ino, 0) == SUBTREE_NONE) {
-            err = index_add(out, current->nodes[at].attr.ino, at);
+            index_add(out, current->nodes[at].attr.ino, at);
             at = current->nodes[at].parent;
         }
     }
-    return err;
 }
 
 static bool may_stay(const struct subtree_node *wanted, const struct subtree_node *dir,
@@ -329,15 +318,14 @@ static bool may_stay(const struct subtree_node *wanted, const struct subtree_nod
 }
 
 /* Sets the elements of `pins` for the directories that stay. */
-static enum err find_pins(const struct subtree *wanted, const struct subtree *current,
-                          const struct plan_user *user, size_t *pins)
+static void find_pins(const struct subtree *wanted, const struct subtree *current,
+                      const struct plan_user *user, size_t *pins)
 {
-    size_t *candidates = calloc(wanted->count + 1, sizeof(size_t));
+    AUTO_FREE size_t *candidates = xcalloc(wanted->count + 1, sizeof(size_t));
     struct omap *holders = omap_new();
-    enum err err =
-        candidates != NULL && holders != NULL ? index_holders(current, holders) : ERR_MEMORY;
 
-    for (size_t i = 1; err == ERR_OK && i < wanted->count; i++) {
+    index_holders(current, holders);
+    for (size_t i = 1; i < wanted->count; i++) {
         const struct subtree_node *node = &wanted->nodes[i];
         size_t found = candidates[node->parent] != SUBTREE_NONE ? subtree_find(current, node->path)
                                                                 : SUBTREE_NONE;
@@ -350,9 +338,7 @@ static enum err find_pins(const struct subtree *wanted, const struct subtree *cu
             }
         }
     }
-    free(candidates);
     omap_free(holders);
-    return err;
 }
 
 /* ---- files that somebody might have open ---- */
@@ -380,17 +366,14 @@ static bool gets_data(const struct subtree_node *wanted, const struct subtree_no
            !subtree_is_same_version(wanted, current);
 }
 
-/* Sets is_replaced on the matched files that must not take the wanted data. Sets *out_is_any if there are such files. */
-static enum err mark_exposed(const struct subtree *wanted, struct subtree *current,
-                             const struct plan_user *user, const struct plan_match *matches,
-                             bool *out_is_any)
+/* Sets is_replaced on the matched files that must not take the wanted data. Returns true if there are such files. */
+static bool mark_exposed(const struct subtree *wanted, struct subtree *current,
+                         const struct plan_user *user, const struct plan_match *matches)
 {
-    bool *is_withdrawn = calloc(wanted->count + 1, sizeof(bool)); /* at a wanted name or above it */
+    /* at a wanted name or above it */
+    AUTO_FREE bool *is_withdrawn = xcalloc(wanted->count + 1, sizeof(bool));
+    bool is_any = false;
 
-    *out_is_any = false;
-    if (is_withdrawn == NULL) {
-        return ERR_MEMORY;
-    }
     for (size_t i = 0; i < wanted->count; i++) {
         const struct subtree_node *node = &wanted->nodes[i];
         struct subtree_node *reused =
@@ -399,34 +382,27 @@ static enum err mark_exposed(const struct subtree *wanted, struct subtree *curre
                           (reused != NULL && withdraws_access(node, reused, user));
         if (is_withdrawn[i] && reused != NULL && gets_data(node, reused)) {
             reused->is_replaced = true;
-            *out_is_any = true;
+            is_any = true;
         }
     }
-    free(is_withdrawn);
-    return ERR_OK;
+    return is_any;
 }
 
-enum err plan_match(const struct subtree *wanted, struct subtree *current,
-                    const struct plan_user *user, bool edits, struct plan_match *out)
+void plan_match(const struct subtree *wanted, struct subtree *current, const struct plan_user *user,
+                bool edits, struct plan_match *out)
 {
-    size_t *pins = calloc(wanted->count + 1, sizeof(size_t));
+    AUTO_FREE size_t *pins = xcalloc(wanted->count + 1, sizeof(size_t));
 
-    if (pins == NULL) {
-        return ERR_MEMORY;
-    }
     for (size_t i = 0; i < wanted->count; i++) {
         pins[i] = SUBTREE_NONE;
     }
-    enum err err = edits ? find_pins(wanted, current, user, pins) : ERR_OK;
-    /* Each further round has fewer nodes to choose from. */
-    for (bool is_any = true; err == ERR_OK && is_any;) {
-        err = match_all(wanted, current, user, pins, out);
-        if (err == ERR_OK) {
-            err = mark_exposed(wanted, current, user, out, &is_any);
-        }
+    if (edits) {
+        find_pins(wanted, current, user, pins);
     }
-    free(pins);
-    return err;
+    /* Each further round has fewer nodes to choose from. */
+    do {
+        match_all(wanted, current, user, pins, out);
+    } while (mark_exposed(wanted, current, user, out));
 }
 
 struct plan_state plan_match_state(const Wire__Attr *attr)
@@ -435,34 +411,33 @@ struct plan_state plan_match_state(const Wire__Attr *attr)
 }
 
 /* `firsts` maps a state to the index of its first name. */
-static enum err find_first(struct omap *firsts, const Wire__Attr *attr, size_t index, size_t *out)
+static size_t find_first(struct omap *firsts, const Wire__Attr *attr, size_t index)
 {
     const struct plan_state state = plan_match_state(attr);
     const struct omap_entry *found = omap_get(firsts, &state, sizeof state);
 
-    *out = index;
     if (attr->links <= 1) {
-        return ERR_OK;
+        return index;
     }
     if (found == NULL) {
-        return omap_put(firsts, &state, sizeof state, &index, sizeof index);
+        omap_put(firsts, &state, sizeof state, &index, sizeof index);
+    } else {
+        memcpy(&index, found->value, sizeof index);
     }
-    memcpy(out, found->value, sizeof *out);
-    return ERR_OK;
+    return index;
 }
 
-enum err plan_match_missing(const struct subtree *wanted, const struct subtree *current,
-                            struct plan_match *out)
+void plan_match_missing(const struct subtree *wanted, const struct subtree *current,
+                        struct plan_match *out)
 {
     struct omap *firsts = omap_new();
-    enum err err = firsts != NULL ? ERR_OK : ERR_MEMORY;
 
-    for (size_t i = 0; err == ERR_OK && i < wanted->count; i++) {
+    for (size_t i = 0; i < wanted->count; i++) {
         const struct subtree_node *node = &wanted->nodes[i];
         size_t found = current->count != 0 ? subtree_find(current, node->path) : SUBTREE_NONE;
         out[i] = (struct plan_match){.current = SUBTREE_NONE, .first = SUBTREE_NONE};
         if (found == SUBTREE_NONE && (i == 0 || !out[node->parent].is_skipped)) {
-            err = find_first(firsts, &node->attr, i, &out[i].first);
+            out[i].first = find_first(firsts, &node->attr, i);
         } else if (found != SUBTREE_NONE && subtree_is_dir(node) &&
                    subtree_is_dir(&current->nodes[found]) && !current->nodes[found].is_unrecorded) {
             out[i].current = found;
@@ -471,22 +446,14 @@ enum err plan_match_missing(const struct subtree *wanted, const struct subtree *
         }
     }
     omap_free(firsts);
-    return err;
 }
 
-enum err plan_match_child(const struct subtree *current, size_t dir,
-                          const struct subtree_node *wanted, size_t *out)
+size_t plan_match_child(const struct subtree *current, size_t dir,
+                        const struct subtree_node *wanted)
 {
-    char *path = NULL;
-
-    *out = SUBTREE_NONE;
     if (dir >= current->count) {
-        return ERR_OK;
+        return SUBTREE_NONE;
     }
-    if (asprintf(&path, "%s%s", current->nodes[dir].path, strrchr(wanted->path, '/')) < 0) {
-        return ERR_MEMORY;
-    }
-    *out = subtree_find(current, path);
-    free(path);
-    return ERR_OK;
+    AUTO_FREE char *path = xprintf("%s%s", current->nodes[dir].path, strrchr(wanted->path, '/'));
+    return subtree_find(current, path);
 }

@@ -34,23 +34,21 @@ struct plan_user {
 
 /* Matches wanted nodes to current nodes. `out` has one element for each wanted node. No current node is matched twice,
  * and none with is_replaced. Also sets that flag on each file that would get new data while somebody loses access to it,
- * because that user might have the file open. With `edits`, a directory stays at its path if a file in it is to be edited.
- * Fails with ERR_MEMORY. */
-enum err plan_match(const struct subtree *wanted, struct subtree *current,
-                    const struct plan_user *user, bool edits, struct plan_match *out);
+ * because that user might have the file open. With `edits`, a directory stays at its path if a file in it is to be edited. */
+void plan_match(const struct subtree *wanted, struct subtree *current, const struct plan_user *user,
+                bool edits, struct plan_match *out);
 
 /* Matches by path alone, for a plan that only adds names. A missing name gets `first`. A directory that both subtrees have
- * gets `current`. All other names are skipped. Fails with ERR_MEMORY. */
-enum err plan_match_missing(const struct subtree *wanted, const struct subtree *current,
-                            struct plan_match *out);
+ * gets `current`. All other names are skipped. */
+void plan_match_missing(const struct subtree *wanted, const struct subtree *current,
+                        struct plan_match *out);
 
 /* True if `old` in the subtree `current` and `wanted` are files, so that one can take the other's name as an edit. */
 bool plan_match_is_edit(const struct subtree_node *wanted, const struct subtree_node *old);
 
-/* Looks in the current directory node `dir` for a child with the same name as `wanted`. Sets *out to the child's index,
- * or to SUBTREE_NONE. Fails with ERR_MEMORY. */
-enum err plan_match_child(const struct subtree *current, size_t dir,
-                          const struct subtree_node *wanted, size_t *out);
+/* Returns the index of the child of the current directory node `dir` that has the same name as `wanted`, or SUBTREE_NONE. */
+size_t plan_match_child(const struct subtree *current, size_t dir,
+                        const struct subtree_node *wanted);
 
 /* Identifies a node with its data, mode and owner. plan_match_missing links the names that have the same state and more than one link. */
 struct plan_state {

@@ -106,12 +106,9 @@ static enum err take_batch(void *arg, size_t first, enum err err, const Wire__An
 static enum err send_batch(struct upload *upload)
 {
     ProtobufCMessage *message = NULL;
-    enum err err =
-        wire_unpack(&wire__multi_op__descriptor, upload->packed.data, upload->packed.len, &message);
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(wire_unpack(&wire__multi_op__descriptor, upload->packed.data, upload->packed.len,
+                    &message));
     pipeline_add(&upload->pipeline, REQUEST_OP(MULTI, multi, (Wire__MultiOp *)message),
                  upload->first,
                  upload->plan->local != NULL ? upload->bytes : upload->bytes / COPY_DIVISOR);
@@ -132,13 +129,14 @@ static enum err add_part(struct upload *upload, size_t index, Wire__Part *part, 
                            ? upload_window_part_bytes(&upload->pipeline.ctl->window)
                            : DATA_CHUNK_BYTES;
     bool is_full = upload->bytes + bytes > bytes_max || count == BATCH_CHUNKS;
-    enum err err = is_full && count != 0 ? send_batch(upload) : ERR_OK;
 
-    if (err == ERR_OK) {
-        upload->bytes += bytes;
-        err = node_pack_part(part, &upload->packed);
+    if (is_full && count != 0) {
+        TRY(send_batch(upload));
     }
-    return err == ERR_OK ? buffer_append_be64(&upload->subjects, index) : err;
+    upload->bytes += bytes;
+    TRY(node_pack_part(part, &upload->packed));
+    buffer_append_be64(&upload->subjects, index);
+    return ERR_OK;
 }
 
 static enum err add_chunk(struct upload *upload, size_t index, uint32_t number)
@@ -166,31 +164,37 @@ static enum err add_chunk(struct upload *upload, size_t index, uint32_t number)
     return ERR_OK;
 }
 
+static enum err send_chunks(struct upload *upload)
+{
+    struct plan *plan = upload->plan;
+
+    for (size_t i = 0; i < plan->count; i++) {
+        struct subtree_node *wanted =
+            plan->nodes[i].needs_upload ? &plan->wanted->nodes[plan->nodes[i].wanted] : NULL;
+        if (wanted == NULL || wanted->is_uploaded) {
+            continue;
+        }
+        wanted->is_uploaded = true;
+        for (uint32_t number = 0; number < howmany(wanted->attr.data_bytes, DATA_CHUNK_BYTES);
+             number++) {
+            TRY(add_chunk(upload, i, number));
+        }
+    }
+    if (upload->packed.len == 0) {
+        return ERR_OK;
+    }
+    return send_batch(upload);
+}
+
 static enum err upload_data(struct plan *plan)
 {
     struct upload upload = {
         .plan = plan,
         .pipeline = {
             .ctl = plan->current->ctl, .is_upload = true, .take = take_batch, .arg = &upload}};
-    enum err err = ERR_OK;
-
-    for (size_t i = 0; err == ERR_OK && i < plan->count; i++) {
-        struct subtree_node *wanted =
-            plan->nodes[i].needs_upload ? &plan->wanted->nodes[plan->nodes[i].wanted] : NULL;
-        if (wanted == NULL || wanted->is_uploaded) {
-            continue;
-        }
-        for (uint32_t number = 0;
-             err == ERR_OK && number < howmany(wanted->attr.data_bytes, DATA_CHUNK_BYTES);
-             number++) {
-            err = add_chunk(&upload, i, number);
-        }
-        wanted->is_uploaded = true;
-    }
-    if (err == ERR_OK && upload.packed.len != 0) {
-        err = send_batch(&upload);
-    }
+    enum err err = send_chunks(&upload);
     enum err failed = pipeline_wait(&upload.pipeline);
+
     ctl_progress_end();
     buffer_done(&upload.subjects);
     buffer_done(&upload.packed);
@@ -246,12 +250,9 @@ static enum err send_parts(struct plan *plan, Wire__MultiOp multi,
     Wire__Request *request = REQUEST_OP(MULTI, multi, &multi);
     size_t count = multi.n_parts;
     uint32_t timeout_ms = ctl->timeout_ms;
-    Wire__Answer *answer = NULL;
-    enum err err = upload_parts(ctl, &multi, plan->packed.len);
+    AUTO_ANSWER Wire__Answer *answer = NULL;
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(upload_parts(ctl, &multi, plan->packed.len));
     multi.must_fit_history = !options->is_forced;
     if (options->note != NULL) {
         multi.note = wire_text(options->note);
@@ -264,31 +265,24 @@ static enum err send_parts(struct plan *plan, Wire__MultiOp multi,
         request->program_uid = geteuid();
     }
     ctl->timeout_ms += timeout_ms != 0 ? (uint32_t)count * PART_MS : 0;
-    err = ctl_ask_details(ctl, request, &answer);
+    enum err err = ctl_ask_details(ctl, request, &answer);
     ctl->timeout_ms = timeout_ms;
     *out_zxid = err == ERR_OK && answer != NULL ? answer->zxid : 0;
     blame(plan, plan->subjects.data, count, err, answer);
-    ctl_free(answer);
     return err;
 }
 
 static enum err upload_and_send(struct plan *plan, const struct plan_options *options,
                                 uint64_t *out_zxid)
 {
-    enum err err = upload_data(plan);
-
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(upload_data(plan));
     /* The limits of wire_unpack are those of one request, and these bytes are our own. */
-    Wire__MultiOp *multi = wire__multi_op__unpack(NULL, plan->packed.len, plan->packed.data);
-    if (multi == NULL) {
-        return ERR_MEMORY;
-    }
+    Wire__MultiOp *multi =
+        memory_or_end(wire__multi_op__unpack(NULL, plan->packed.len, plan->packed.data));
     if (plan->condition != NULL && options->renew != NULL) {
         multi->parts[0]->check->change_zxid = options->renew(options->arg);
     }
-    err = send_parts(plan, *multi, options, out_zxid);
+    enum err err = send_parts(plan, *multi, options, out_zxid);
     wire__multi_op__free_unpacked(multi, NULL);
     return err;
 }
@@ -298,8 +292,8 @@ enum err plan_send(struct plan *plan, const struct plan_options *options, uint64
     enum err err = upload_and_send(plan, options, out_zxid);
 
     if (err == ERR_QUOTA || err == ERR_CROSS_QUOTA) {
-        err = plan_make_smaller(plan, err);
-        return err == ERR_OK ? upload_and_send(plan, options, out_zxid) : err;
+        TRY(plan_make_smaller(plan, err));
+        return upload_and_send(plan, options, out_zxid);
     }
     return err;
 }

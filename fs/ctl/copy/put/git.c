@@ -165,7 +165,8 @@ static void __attribute__((noreturn)) start_git(const struct run *run)
 static enum err fail(struct git_dir *dir, const char *cause)
 {
     buffer_clear(&dir->problem);
-    return buffer_printf(&dir->problem, "%s", cause) == ERR_OK ? ERR_IO : ERR_MEMORY;
+    buffer_printf(&dir->problem, "%s", cause);
+    return ERR_IO;
 }
 
 static void find_account(uid_t uid, struct account *out)
@@ -245,13 +246,14 @@ static enum err run_git(struct git_dir *dir, struct run *run, struct buffer *out
     (void)disk_close(run->input_fd, 0);
     (void)disk_close(run->output_fd, 0);
     (void)disk_close(run->error_fd, 0);
-    if (err == ERR_OK && out->len > OUTPUT_BYTES_MAX) {
+    TRY(err);
+    if (out->len > OUTPUT_BYTES_MAX) {
         return fail(dir, "there are too many files");
     }
-    if (err == ERR_OK && out->len != 0 && out->data[out->len - 1] != '\0') {
+    if (out->len != 0 && out->data[out->len - 1] != '\0') {
         return fail(dir, "the output of git is cut off");
     }
-    return err;
+    return ERR_OK;
 }
 
 /* ---- the index ---- */
@@ -272,29 +274,27 @@ bool git_parse_entry(const char *record, const char **out_name, struct git_entry
 enum err git_read_index(struct git_dir *dir, struct omap *out)
 {
     struct run run = {.arguments = GIT(dir->path, "ls-files", "-z", "-t", "--stage")};
-    struct buffer output = {0};
-    enum err err = run_git(dir, &run, &output);
+    AUTO(buffer_done) struct buffer output = {0};
 
-    for (size_t at = 0; err == ERR_OK && at < output.len;) {
+    TRY(run_git(dir, &run, &output));
+    for (size_t at = 0; at < output.len;) {
         const char *record = (const char *)output.data + at;
         const char *name = NULL;
         struct git_entry entry;
-        if (git_parse_entry(record, &name, &entry)) {
-            err = omap_put(out, name, strlen(name) + 1, &entry, sizeof entry);
-        } else {
-            err = fail(dir, "the output of git ls-files has an unknown form");
+        if (!git_parse_entry(record, &name, &entry)) {
+            return fail(dir, "the output of git ls-files has an unknown form");
         }
+        omap_put(out, name, strlen(name) + 1, &entry, sizeof entry);
         at += strlen(record) + 1;
     }
-    buffer_done(&output);
-    return err;
+    return ERR_OK;
 }
 
 /* ---- ignored names ---- */
 
-enum err git_add_name(struct buffer *names, const char *name)
+void git_add_name(struct buffer *names, const char *name)
 {
-    return buffer_printf(names, GIT_NAME_PREFIX "%s%c", name, '\0');
+    buffer_printf(names, GIT_NAME_PREFIX "%s%c", name, '\0');
 }
 
 static enum err check_ignore(struct git_dir *dir, const char *const *arguments,
@@ -302,61 +302,56 @@ static enum err check_ignore(struct git_dir *dir, const char *const *arguments,
 {
     struct run run = {.arguments = arguments, .input = names, .exit_max = EXIT_NOT_IGNORED};
 
-    return names->len != 0 ? run_git(dir, &run, out) : ERR_OK;
+    if (names->len == 0) {
+        return ERR_OK;
+    }
+    return run_git(dir, &run, out);
 }
 
 /* git takes a name such as a[1] for a pattern, and calls it tracked if it matches a name of the index. So those names get a
  * second question, without the index. The first needs the index, which has each .gitignore that a sparse checkout lacks. */
 enum err git_list_ignored(struct git_dir *dir, const struct buffer *names, struct buffer *out)
 {
-    struct buffer patterns = {0};
-    struct buffer more = {0};
-    enum err err = check_ignore(dir, GIT(dir->path, "check-ignore", "--stdin", "-z"), names, out);
+    AUTO(buffer_done) struct buffer patterns = {0};
+    AUTO(buffer_done) struct buffer more = {0};
 
-    for (size_t at = 0; err == ERR_OK && at < names->len;) {
+    TRY(check_ignore(dir, GIT(dir->path, "check-ignore", "--stdin", "-z"), names, out));
+    for (size_t at = 0; at < names->len;) {
         const char *name = (const char *)names->data + at;
         if (strpbrk(name, "*?[\\") != NULL) {
-            err = buffer_append(&patterns, name, strlen(name) + 1);
+            buffer_append(&patterns, name, strlen(name) + 1);
         }
         at += strlen(name) + 1;
     }
-    if (err == ERR_OK) {
-        err = check_ignore(dir, GIT(dir->path, "check-ignore", "--stdin", "-z", "--no-index"),
-                           &patterns, &more);
-    }
-    if (err == ERR_OK && more.len != 0) {
-        err = buffer_append(out, more.data, more.len);
-    }
-    buffer_done(&patterns);
-    buffer_done(&more);
-    return err;
+    TRY(check_ignore(dir, GIT(dir->path, "check-ignore", "--stdin", "-z", "--no-index"), &patterns,
+                     &more));
+    buffer_append(out, more.data, more.len);
+    return ERR_OK;
 }
 
 /* git repeats each ignored name as it was given. */
 enum err git_ignores_all(struct git_dir *dir, const struct buffer *names, bool *out)
 {
-    struct buffer ignored = {0};
-    enum err err =
-        check_ignore(dir, GIT(dir->path, "check-ignore", "--stdin", "-z"), names, &ignored);
+    AUTO(buffer_done) struct buffer ignored = {0};
 
-    *out = err == ERR_OK && ignored.len == names->len;
-    buffer_done(&ignored);
-    return err;
+    *out = false;
+    TRY(check_ignore(dir, GIT(dir->path, "check-ignore", "--stdin", "-z"), names, &ignored));
+    *out = ignored.len == names->len;
+    return ERR_OK;
 }
 
 /* The question comes from above. Asked for ".", git also applies the directory's own .gitignore, which may have "*". */
 enum err git_ignores_dir(struct git_dir *dir, bool *out)
 {
     const char *below = dir->path + strlen(dir->clone);
-    struct buffer names = {0};
-    struct buffer output = {0};
-    enum err err = below[0] != '\0' ? git_add_name(&names, below + strspn(below, "/")) : ERR_OK;
+    AUTO(buffer_done) struct buffer names = {0};
+    AUTO(buffer_done) struct buffer output = {0};
 
-    if (err == ERR_OK) {
-        err = check_ignore(dir, GIT(dir->clone, "check-ignore", "--stdin", "-z"), &names, &output);
+    *out = false;
+    if (below[0] != '\0') {
+        git_add_name(&names, below + strspn(below, "/"));
     }
-    *out = err == ERR_OK && output.len != 0;
-    buffer_done(&names);
-    buffer_done(&output);
-    return err;
+    TRY(check_ignore(dir, GIT(dir->clone, "check-ignore", "--stdin", "-z"), &names, &output));
+    *out = output.len != 0;
+    return ERR_OK;
 }

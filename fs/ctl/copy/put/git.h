@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Asks git which files of a clone it tracks, and which it ignores. Each path is absolute and has no links. The questions
- * block, and fail with ERR_IO or ERR_MEMORY.
+ * block, and fail with ERR_IO.
  */
 #pragma once
 
@@ -39,7 +39,7 @@ bool git_parse_entry(const char *record, const char **out_name, struct git_entry
 enum err git_read_index(struct git_dir *dir, struct omap *out);
 
 /* Appends a relative name to a list: GIT_NAME_PREFIX, the name, and a NUL. */
-enum err git_add_name(struct buffer *names, const char *name);
+void git_add_name(struct buffer *names, const char *name);
 
 /* Fills an empty list with those of the `names` that git ignores. They need not exist, but must be neither tracked, nor in a
  * submodule, nor behind a link. */

@@ -40,7 +40,7 @@ static bool read_body(const uint8_t *at, const uint8_t *end, struct buffer *out)
         word = is_base64(*at) ? word + 1 : 0;
         longest = word > longest ? word : longest;
         if (word != 0) {
-            (void)buffer_append_u8(out, *at);
+            buffer_append_u8(out, *at);
         } else if (*at == '\\') {
             at += at + 1 < end && (at[1] == 'n' || at[1] == 'r');
         } else if (strchr(LAYOUT, *at) == NULL) {
@@ -50,12 +50,11 @@ static bool read_body(const uint8_t *at, const uint8_t *end, struct buffer *out)
     return longest >= (has_other_signs ? LINE_BYTES_MIN : WORD_BYTES_MIN);
 }
 
-static enum err find_in_text(const uint8_t *at, const uint8_t *end, struct omap *out)
+static void find_in_text(const uint8_t *at, const uint8_t *end, struct omap *out)
 {
-    struct buffer key = {0};
-    enum err err = ERR_OK;
+    AUTO(buffer_done) struct buffer key = {0};
 
-    while (err == ERR_OK && (at = find(at, end, BEGIN)) != end) {
+    while ((at = find(at, end, BEGIN)) != end) {
         const uint8_t *label = at + strlen(BEGIN);
         at = find(label, end, DASHES);
         if (at == end || find(label, at, "PRIVATE KEY") == at) {
@@ -66,33 +65,28 @@ static enum err find_in_text(const uint8_t *at, const uint8_t *end, struct omap 
         bool is_closed = (size_t)(end - mark) >= strlen(DASHES "END") &&
                          memcmp(mark, DASHES "END", strlen(DASHES "END")) == 0;
         if (is_closed && read_body(body, mark, &key)) {
-            err = key.err == ERR_OK ? omap_put(out, key.data, key.len, "", 0) : key.err;
+            omap_put(out, key.data, key.len, "", 0);
         }
     }
-    buffer_done(&key);
-    return err;
 }
 
-enum err pem_find_private_keys(const struct buffer *data, struct omap *out)
+void pem_find_private_keys(const struct buffer *data, struct omap *out)
 {
     if (data->len < strlen(BEGIN)) {
-        return ERR_OK;
+        return;
     }
     const uint8_t *end = data->data + data->len;
-    enum err err = find_in_text(data->data, end, out);
+    find_in_text(data->data, end, out);
 
     /* PowerShell writes UTF-16, in which each letter of a key has a zero byte beside it. */
-    if (err != ERR_OK || memmem(data->data, data->len, "-\0B\0E\0G\0I\0N", 11) == NULL) {
-        return err;
+    if (memmem(data->data, data->len, "-\0B\0E\0G\0I\0N", 11) == NULL) {
+        return;
     }
-    struct buffer narrow = {0};
+    AUTO(buffer_done) struct buffer narrow = {0};
     for (const uint8_t *at = data->data; at < end; at++) {
         if (*at != 0) {
-            (void)buffer_append_u8(&narrow, *at);
+            buffer_append_u8(&narrow, *at);
         }
     }
-    err = narrow.err == ERR_OK ? find_in_text(narrow.data, narrow.data + narrow.len, out)
-                               : narrow.err;
-    buffer_done(&narrow);
-    return err;
+    find_in_text(narrow.data, narrow.data + narrow.len, out);
 }

@@ -10,6 +10,5 @@
 #include "common/base/buffer.h"
 #include "common/base/omap.h"
 
-/* Adds each key to the map's keys, as its letters of base64. So the layout of a key makes no difference. Fails with
- * ERR_MEMORY. */
-enum err pem_find_private_keys(const struct buffer *data, struct omap *out);
+/* Adds each key to the map's keys, as its letters of base64. So the layout of a key makes no difference. */
+void pem_find_private_keys(const struct buffer *data, struct omap *out);

@@ -239,7 +239,7 @@ static void adopt(const struct put *put, const struct pair *pair, struct subtree
 }
 
 /* Turns a local node into the state that the plan is to bring about. Call this for its directory first. */
-static enum err prepare(struct put *put, size_t index)
+static void prepare(struct put *put, size_t index)
 {
     const struct plan_user *user = &put->plan.user;
     struct subtree_node *node = &put->local.subtree.nodes[index];
@@ -266,7 +266,7 @@ static enum err prepare(struct put *put, size_t index)
         adopt(put, pair, node);
     }
     buffer_clear(&node->acl);
-    return buffer_append(&node->acl, wanted.acl, permissions_has_acl(&wanted) ? wanted.acl_len : 0);
+    buffer_append(&node->acl, wanted.acl, permissions_has_acl(&wanted) ? wanted.acl_len : 0);
 }
 
 static enum err compare_all(struct put *put)
@@ -279,10 +279,11 @@ static enum err compare_all(struct put *put)
     }
     enum err err = pipeline_wait(&pipeline);
     put_modes_clear(&put->modes);
-    for (size_t i = 0; err == ERR_OK && i < local->count; i++) {
-        err = prepare(put, i);
+    TRY(err);
+    for (size_t i = 0; i < local->count; i++) {
+        prepare(put, i);
     }
-    return err;
+    return ERR_OK;
 }
 
 /* ---- the transaction ---- */
@@ -308,20 +309,19 @@ static enum err read_above(struct put *put)
 {
     const char *top = put->today.top;
     Wire__Address *at = AT_PATH(top, MAX((size_t)(strrchr(top, '/') - top), 1));
-    Wire__Answer *xattrs = NULL;
-    enum err err = node_stat(put->ctl, at, &put->plan.above);
+    AUTO_ANSWER Wire__Answer *xattrs = NULL;
 
     buffer_clear(&put->above_acl);
-    if (err != ERR_OK || !put->plan.above.has_xattrs) {
-        return err;
+    TRY(node_stat(put->ctl, at, &put->plan.above));
+    if (!put->plan.above.has_xattrs) {
+        return ERR_OK;
     }
-    err = ctl_ask(put->ctl, REQUEST_XATTRS(at), &xattrs);
-    if (err == ERR_OK) {
-        err = subtree_take_acl(xattrs, POSIX_ACL_DEFAULT, &put->above_acl);
+    enum err err = ctl_ask(put->ctl, REQUEST_XATTRS(at), &xattrs);
+    if (err == ERR_ACCESS) {
+        return ERR_OK; /* A user may write to a directory without reading it. */
     }
-    ctl_free(xattrs);
-    return err == ERR_ACCESS ? ERR_OK
-                             : err; /* A user may write to a directory without reading it. */
+    TRY(err);
+    return subtree_take_acl(xattrs, POSIX_ACL_DEFAULT, &put->above_acl);
 }
 
 /* Checks that the target can take the local top node. Reads its parent, unless the target is an existing directory. */
@@ -414,6 +414,27 @@ static bool check_plan(const struct put *put)
     return options->review == NULL || options->review(options->arg, &put->plan);
 }
 
+/* Sets *out_is_refused, and fails with ERR_INVALID, if a check has printed why the plan must not be sent. */
+static enum err plan_and_send(struct put *put, const struct plan_options *options,
+                              bool *out_is_refused)
+{
+    TRY(compare_all(put));
+    *out_is_refused =
+        !put_modes_check_typos(&put->modes, &put->today) || !put_modes_check_closings(&put->modes);
+    if (*out_is_refused) {
+        return ERR_INVALID;
+    }
+    TRY(plan_make(&put->plan));
+    *out_is_refused = !check_plan(put);
+    if (*out_is_refused) {
+        return ERR_INVALID;
+    }
+    if (put->plan.packed.len == 0 || options == NULL) {
+        return ERR_OK;
+    }
+    return plan_send(&put->plan, options, &put->zxid);
+}
+
 /* Reads the current subtree and changes it. Starts again if somebody else has changed it meanwhile. */
 static enum err compare_and_send(struct put *put, const struct plan *empty,
                                  const struct plan_options *options)
@@ -434,22 +455,10 @@ static enum err compare_and_send(struct put *put, const struct plan *empty,
         if (!check_trees(put)) {
             return ERR_INVALID;
         }
-        err = compare_all(put);
-        if (err == ERR_OK && (!put_modes_check_typos(&put->modes, &put->today) ||
-                              !put_modes_check_closings(&put->modes))) {
-            return ERR_INVALID;
-        }
-        if (err == ERR_OK) {
-            err = plan_make(&put->plan);
-        }
-        if (err == ERR_OK && !check_plan(put)) {
-            return ERR_INVALID;
-        }
-        if (err == ERR_OK && put->plan.packed.len != 0 && options != NULL) {
-            err = plan_send(&put->plan, options, &put->zxid);
-        }
-        if (err == ERR_OK) {
-            return ERR_OK;
+        bool is_refused = false;
+        err = plan_and_send(put, options, &is_refused);
+        if (err == ERR_OK || is_refused) {
+            return err;
         }
         if (!plan_is_conflict(&put->plan, err) || tries == PLAN_TRIES_MAX) {
             (void)plan_fail(&put->plan, put->options.to, err);
@@ -463,15 +472,9 @@ static enum err compare_and_send(struct put *put, const struct plan *empty,
 static enum err read_local(struct put *put)
 {
     struct subtree *local = &put->local.subtree;
-    enum err err = local_tree_read(&put->local);
 
-    if (err != ERR_OK) {
-        return err;
-    }
-    put->pairs = calloc(local->count, sizeof *put->pairs);
-    if (put->pairs == NULL) {
-        return ERR_MEMORY;
-    }
+    TRY(local_tree_read(&put->local));
+    put->pairs = xcalloc(local->count, sizeof *put->pairs);
     for (size_t i = 0; i < local->count; i++) {
         put->pairs[i].local.attr = local->nodes[i].attr;
         put->pairs[i].local.acl = local->nodes[i].acl;
@@ -493,13 +496,9 @@ static void warn_of_empty_pattern(const char *const *excludes)
 
 bool put_open(struct ctl *ctl, const struct put_options *options, struct put **out)
 {
-    struct put *put = malloc(sizeof *put);
+    struct put *put = xmalloc(sizeof *put);
 
     *out = put;
-    if (put == NULL) {
-        (void)ctl_fail(ctl, NULL, ERR_MEMORY);
-        return false;
-    }
     *put = (struct put){
         .ctl = ctl,
         .options = *options,

@@ -90,7 +90,7 @@ static enum err read_index(struct part *part)
         return ERR_OK;
     }
     part->index = omap_new();
-    return part->index != NULL ? git_read_index(&part->dir, part->index) : ERR_MEMORY;
+    return git_read_index(&part->dir, part->index);
 }
 
 /* Returns the path relative to the part, or NULL if it is not below it. */
@@ -189,41 +189,33 @@ static enum err list_untracked(struct part *part, const struct subtree *subtree,
                                bool (*is_asked)(const struct part *part, size_t index),
                                struct buffer *names)
 {
-    enum err err = ERR_OK;
-
-    for (size_t i = 1; err == ERR_OK && i < subtree->count; i++) {
+    for (size_t i = 1; i < subtree->count; i++) {
         const char *name = name_in(part, subtree->nodes[i].path);
         if (name == NULL || !is_asked(part, i)) {
             continue;
         }
-        err = read_index(part);
-        if (err == ERR_OK && is_untracked(part, subtree->nodes[i].path)) {
-            err = git_add_name(names, name);
+        TRY(read_index(part));
+        if (is_untracked(part, subtree->nodes[i].path)) {
+            git_add_name(names, name);
         }
     }
-    return err;
+    return ERR_OK;
 }
 
 /* Sets *out if git ignores the part as a whole. A rule for all names in the directory, such as a "*" in its own
  * .gitignore, may have exceptions. So it counts only if git tracks nothing there, and ignores each file. */
 static enum err ask_if_whole(struct part *part, bool *out)
 {
-    enum err err = git_ignores_dir(&part->dir, out);
+    AUTO(buffer_done) struct buffer names = {0};
 
-    if (err != ERR_OK || *out || strcmp(part->dir.path, part->dir.clone) == 0 ||
+    TRY(git_ignores_dir(&part->dir, out));
+    if (*out || strcmp(part->dir.path, part->dir.clone) == 0 ||
         omap_seek(part->index, "", 0) != NULL) {
-        return err;
+        return ERR_OK;
     }
-    struct buffer names = {0};
-    err = git_add_name(&names, ".");
-    if (err == ERR_OK) {
-        err = list_untracked(part, &part->local->subtree, is_file_or_clone, &names);
-    }
-    if (err == ERR_OK) {
-        err = git_ignores_all(&part->dir, &names, out);
-    }
-    buffer_done(&names);
-    return err;
+    git_add_name(&names, ".");
+    TRY(list_untracked(part, &part->local->subtree, is_file_or_clone, &names));
+    return git_ignores_all(&part->dir, &names, out);
 }
 
 /* Calls `take` for each node of `subtree` that `is_asked` selects, and that git ignores.
@@ -233,19 +225,19 @@ static enum err find_ignored(struct part *part, const struct subtree *subtree,
                              void (*take)(struct part *part, size_t index, struct found *found),
                              struct found *found)
 {
-    struct buffer names = {0};
-    struct buffer ignored = {0};
+    AUTO(buffer_done) struct buffer names = {0};
+    AUTO(buffer_done) struct buffer ignored = {0};
     char path[2 * PATH_MAX];
     bool is_whole = false;
-    enum err err = list_untracked(part, subtree, is_asked, &names);
 
-    if (err == ERR_OK && names.len != 0) {
-        err = ask_if_whole(part, &is_whole);
+    TRY(list_untracked(part, subtree, is_asked, &names));
+    if (names.len != 0) {
+        TRY(ask_if_whole(part, &is_whole));
     }
-    if (err == ERR_OK && !is_whole) {
-        err = git_list_ignored(&part->dir, &names, &ignored);
+    if (!is_whole) {
+        TRY(git_list_ignored(&part->dir, &names, &ignored));
     }
-    for (size_t at = 0; err == ERR_OK && at < ignored.len;) {
+    for (size_t at = 0; at < ignored.len;) {
         const char *name = (const char *)ignored.data + at;
         (void)snprintf(path, sizeof path, "%s%s", part->top, name + strcspn(name, "/"));
         size_t index = subtree_find(subtree, path);
@@ -254,9 +246,7 @@ static enum err find_ignored(struct part *part, const struct subtree *subtree,
         }
         at += strlen(name) + 1;
     }
-    buffer_done(&names);
-    buffer_done(&ignored);
-    return err;
+    return ERR_OK;
 }
 
 /* ---- the source ---- */
@@ -283,11 +273,8 @@ static enum err examine_source(struct part *part, struct found *found)
 {
     const struct local_tree *local = part->local;
     char path[2 * PATH_MAX];
-    enum err err = read_index(part);
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(read_index(part));
     for (const struct omap_entry *each = omap_seek(part->index, "", 0); each != NULL;
          each = omap_next(part->index, each)) {
         const struct git_entry *entry = (const struct git_entry *)each->value;
@@ -297,9 +284,10 @@ static enum err examine_source(struct part *part, struct found *found)
             note(found, path);
         }
     }
-    return found->count == 0
-               ? find_ignored(part, &local->subtree, is_file_or_clone, mark_ignored, found)
-               : ERR_OK;
+    if (found->count != 0) {
+        return ERR_OK;
+    }
+    return find_ignored(part, &local->subtree, is_file_or_clone, mark_ignored, found);
 }
 
 bool put_clone_check_source(struct local_tree *local, const char *const *privates,

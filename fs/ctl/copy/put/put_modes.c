@@ -12,6 +12,7 @@
 #include "fs/ctl/copy/put/put_modes.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,30 +38,30 @@ warn(struct put_modes *modes, enum put_warning kind, const char *path, const cha
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    (void)buffer_printf(&modes->warnings, "%s: %s%c",
-                        ctl_quote(path[0] != '\0' ? path + 1 : modes->local->top), text, '\0');
+    buffer_printf(&modes->warnings, "%s: %s%c",
+                  ctl_quote(path[0] != '\0' ? path + 1 : modes->local->top), text, '\0');
 }
 
 /* ---- modes ---- */
 
 bool put_modes_is_work_tree(const char *path)
 {
-    char *local = realpath(path, NULL);
-    struct buffer name = {0};
+    AUTO_FREE char *local = realpath(path, NULL);
     struct stat status;
-    bool is_found = false;
 
-    for (char *end = local != NULL ? strchr(local, '\0') : NULL; end != NULL && !is_found;
+    if (local == NULL && errno == ENOMEM) {
+        memory_exhausted();
+    }
+    for (char *end = local != NULL ? strchr(local, '\0') : NULL; end != NULL;
          end = strrchr(local, '/')) {
         *end = '\0';
-        buffer_clear(&name);
-        /* In a submodule or a second work tree, .git is a file. Without memory, take the safe side. */
-        is_found = buffer_printf(&name, "%s/.git", local) != ERR_OK ||
-                   lstat((const char *)name.data, &status) == 0;
+        /* In a submodule or a second work tree, .git is a file. */
+        AUTO_FREE char *name = xprintf("%s/.git", local);
+        if (lstat(name, &status) == 0) {
+            return true;
+        }
     }
-    buffer_done(&name);
-    free(local);
-    return is_found;
+    return false;
 }
 
 static bool is_private(const char *const *patterns, const char *path, bool is_dir)
@@ -589,26 +590,24 @@ void put_modes_clear(struct put_modes *modes)
 /* ---- an earlier version ---- */
 
 /* The hard links of a file share its permissions, and a plan takes those from any of them. */
-static enum err set_earlier(struct subtree *earlier, size_t index,
-                            const struct permissions *permissions)
+static void set_earlier(struct subtree *earlier, size_t index,
+                        const struct permissions *permissions)
 {
     const Wire__Attr *attr = &earlier->nodes[index].attr;
     bool has_links = attr->links > 1 && !subtree_is_dir(&earlier->nodes[index]);
     size_t end = has_links ? earlier->count : index + 1;
     size_t acl_len = permissions_has_acl(permissions) ? permissions->acl_len : 0;
-    enum err err = ERR_OK;
 
-    for (size_t i = has_links ? 0 : index; err == ERR_OK && i < end; i++) {
+    for (size_t i = has_links ? 0 : index; i < end; i++) {
         struct subtree_node *node = &earlier->nodes[i];
         if (node->attr.ino == attr->ino) {
             node->attr.mode = permissions->mode;
             node->attr.uid = permissions->uid;
             node->attr.gid = permissions->gid;
             buffer_clear(&node->acl);
-            err = buffer_append(&node->acl, permissions->acl, acl_len);
+            buffer_append(&node->acl, permissions->acl, acl_len);
         }
     }
-    return err;
 }
 
 /* An earlier owner or group could open the name as well as an earlier mode, so it then keeps those of today. */
@@ -633,14 +632,13 @@ static void limit_by_current(struct put_modes *modes, const struct subtree_node 
     }
 }
 
-enum err put_modes_choose_earlier(struct put_modes *modes, struct subtree *earlier,
-                                  const struct subtree *today)
+void put_modes_choose_earlier(struct put_modes *modes, struct subtree *earlier,
+                              const struct subtree *today)
 {
     struct permissions then;
     struct permissions chosen;
-    enum err err = ERR_OK;
 
-    for (size_t i = 0; err == ERR_OK && i < earlier->count; i++) {
+    for (size_t i = 0; i < earlier->count; i++) {
         const struct subtree_node *node = &earlier->nodes[i];
         const struct subtree_node *current = find_namesake(today, node->path);
         bool is_dir = subtree_is_dir(node);
@@ -656,10 +654,9 @@ enum err put_modes_choose_earlier(struct put_modes *modes, struct subtree *earli
         put_modes_hide(modes, node->path, is_dir, &chosen);
         if (chosen.mode != then.mode || chosen.uid != then.uid || chosen.gid != then.gid ||
             !permissions_has_same_acl(&chosen, &then)) {
-            err = set_earlier(earlier, i, &chosen);
+            set_earlier(earlier, i, &chosen);
         }
     }
-    return err;
 }
 
 void put_modes_note_kept(struct put_modes *modes, const char *path, const char *acl)

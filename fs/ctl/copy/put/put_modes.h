@@ -88,9 +88,9 @@ void put_modes_clear(struct put_modes *modes);
 
 /* ---- for --at, where modes->local is an earlier version ---- */
 
-/* Applies the same rules to that version, and notes the warnings. Fails with ERR_MEMORY. */
-enum err put_modes_choose_earlier(struct put_modes *modes, struct subtree *earlier,
-                                  const struct subtree *today);
+/* Applies the same rules to that version, and notes the warnings. */
+void put_modes_choose_earlier(struct put_modes *modes, struct subtree *earlier,
+                              const struct subtree *today);
 
 /* Notes the warning that a name keeps today's ACL of this kind, such as "default ACL". */
 void put_modes_note_kept(struct put_modes *modes, const char *path, const char *acl);

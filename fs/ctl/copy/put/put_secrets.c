@@ -91,47 +91,47 @@ static bool is_uncovered(const struct search *search, size_t index)
 static enum err read_public_keys(struct search *search)
 {
     struct subtree *today = search->plan->current;
-    enum err err = ERR_OK;
 
     search->public_keys = omap_new();
-    if (search->public_keys == NULL) {
-        return ERR_MEMORY;
-    }
     for (size_t i = 0; i < today->count; i++) {
         if (is_public_file(search, today, i)) {
             subtree_expect(today, &today->nodes[i], SUBTREE_DATA);
         }
     }
-    for (size_t i = 0; err == ERR_OK && i < today->count; i++) {
+    for (size_t i = 0; i < today->count; i++) {
         if (!is_public_file(search, today, i) || today->nodes[i].attr.data_bytes == 0) {
             continue;
         }
-        err = subtree_data(today, &today->nodes[i], &search->data);
+        enum err err = subtree_data(today, &today->nodes[i], &search->data);
         if (err == ERR_OK) {
-            err = pem_find_private_keys(&search->data, search->public_keys);
-        } else if (err == ERR_ACCESS || err == ERR_NO_NODE) {
-            err = ERR_OK;
+            pem_find_private_keys(&search->data, search->public_keys);
+        } else if (err != ERR_ACCESS && err != ERR_NO_NODE) {
+            return err;
         }
     }
-    return err;
+    return ERR_OK;
+}
+
+static void keys_free(struct omap *const *keys)
+{
+    omap_free(*keys);
 }
 
 /* Looks in search->data, and overwrites it. */
 static enum err find_new_key(struct search *search, bool *out)
 {
-    struct omap *keys = omap_new();
-    enum err err = keys != NULL ? pem_find_private_keys(&search->data, keys) : ERR_MEMORY;
+    AUTO(keys_free) struct omap *keys = omap_new();
 
     *out = false;
-    if (err == ERR_OK && omap_count(keys) != 0 && search->public_keys == NULL) {
-        err = read_public_keys(search);
+    pem_find_private_keys(&search->data, keys);
+    if (omap_count(keys) != 0 && search->public_keys == NULL) {
+        TRY(read_public_keys(search));
     }
-    for (const struct omap_entry *key = err == ERR_OK ? omap_seek(keys, "", 0) : NULL;
-         key != NULL && !*out; key = omap_next(keys, key)) {
+    for (const struct omap_entry *key = omap_seek(keys, "", 0); key != NULL && !*out;
+         key = omap_next(keys, key)) {
         *out = omap_get(search->public_keys, key->key, key->key_len) == NULL;
     }
-    omap_free(keys);
-    return err;
+    return ERR_OK;
 }
 
 /* True if the pattern selects the file by its name, as *.pem does, and not by its directory. */
@@ -248,6 +248,11 @@ bool put_secrets_check_keys(const struct plan *plan, const char *const *publics,
     struct search search = {.plan = plan, .publics = publics, .watched = watched};
     bool is_fine = check_local_files(&search);
 
+    for (size_t i = 1; is_fine && i < plan->current->count; i++) {
+        if (is_uncovered(&search, i) && !subtree_is_dir(&plan->current->nodes[i])) {
+            subtree_expect(plan->current, &plan->current->nodes[i], SUBTREE_DATA);
+        }
+    }
     for (size_t i = 1; is_fine && i < plan->current->count; i++) {
         const struct subtree_node *node = &plan->current->nodes[i];
         if (is_uncovered(&search, i) && !may_publish_key(&search, node)) {

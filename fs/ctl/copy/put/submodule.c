@@ -4,10 +4,13 @@
  */
 #include "fs/ctl/copy/put/submodule.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+#include "common/base/memory.h"
 
 #define BLANKS " \t\r\n"
 
@@ -40,6 +43,9 @@ static bool file_names(const char *name, const char *path)
     FILE *file = fopen(name, "re");
     bool is_named = false;
 
+    if (file == NULL && errno == ENOMEM) {
+        memory_exhausted();
+    }
     if (file == NULL) {
         return false;
     }

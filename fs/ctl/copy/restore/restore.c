@@ -106,10 +106,9 @@ static enum err make_staging(struct restore *restore)
 {
     struct ctl *ctl = restore->ctl;
     uint64_t place = 0;
-    enum err err =
-        staging_choose(ctl, wire_bytes(ctl->path.data, parent_len(ctl)), restore->parent, &place);
 
-    return err == ERR_OK ? staging_make(ctl, place, &restore->staging) : err;
+    TRY(staging_choose(ctl, wire_bytes(ctl->path.data, parent_len(ctl)), restore->parent, &place));
+    return staging_make(ctl, place, &restore->staging);
 }
 
 /* ---- the atomic step ---- */
@@ -184,14 +183,14 @@ static enum err carry_nodes_over(const struct subtree *today, ProtobufCBinaryDat
 
     (void)snprintf(copy, sizeof copy, "%.*s/" NEW_NAME, (int)staging.len,
                    (const char *)staging.data);
-    enum err err = continue_counters(today, copy);
-    for (size_t i = 1; err == ERR_OK && i < today->count; i++) {
+    TRY(continue_counters(today, copy));
+    for (size_t i = 1; i < today->count; i++) {
         const struct subtree_node *node = &today->nodes[i];
         if (secrets_is_path(node->path) && !subtree_is_dir(node)) {
-            err = keep_secrets(today, node, copy);
+            TRY(keep_secrets(today, node, copy));
         }
     }
-    return err;
+    return ERR_OK;
 }
 
 /* Gives the copy what must outlast the target. A target that is too large to read, or that keeps changing, is still replaced,
@@ -199,12 +198,11 @@ static enum err carry_nodes_over(const struct subtree *today, ProtobufCBinaryDat
 static enum err carry_over(const struct restore *restore, const struct restore_copy *copy)
 {
     struct ctl *ctl = restore->ctl;
-    struct subtree today = {.ctl = ctl, .top = (const char *)ctl->path.data};
+    AUTO(subtree_done) struct subtree today = {.ctl = ctl, .top = (const char *)ctl->path.data};
     Wire__Answer *staging = NULL;
     enum err err = read_target(&today);
 
     if (err == ERR_TOO_BIG || err == ERR_BAD_VERSION) {
-        subtree_done(&today);
         if (copy->has_secrets) {
             return ERR_EXISTS;
         }
@@ -214,14 +212,9 @@ static enum err carry_over(const struct restore *restore, const struct restore_c
                       ctl_quote(restore->to));
         return ERR_OK;
     }
-    if (err == ERR_OK) {
-        err = ctl_fetch(ctl, REQUEST_STATFS(AT_INO(restore->staging)), &staging);
-    }
-    if (err == ERR_OK) {
-        err = carry_nodes_over(&today, staging->name);
-    }
-    subtree_done(&today);
-    return err;
+    TRY(err);
+    TRY(ctl_fetch(ctl, REQUEST_STATFS(AT_INO(restore->staging)), &staging));
+    return carry_nodes_over(&today, staging->name);
 }
 
 static enum err put_in_place(const struct restore *restore)

@@ -86,7 +86,8 @@ static enum err record_inode(struct work *work, const struct wanted_inode *node,
         return ERR_OK;
     }
     put_be64(made, attr->ino);
-    return omap_put(work->linked, &node->what, sizeof node->what, made, sizeof made);
+    omap_put(work->linked, &node->what, sizeof node->what, made, sizeof made);
+    return ERR_OK;
 }
 
 static enum err take_answer(void *arg, size_t first, enum err err, const Wire__Answer *answer)
@@ -94,11 +95,11 @@ static enum err take_answer(void *arg, size_t first, enum err err, const Wire__A
     struct work *work = arg;
     const struct wanted_inode *wanted = work->wanted.items;
 
-    for (size_t i = first; err == ERR_OK && i < work->wanted.count && wanted[i].first == first;
-         i++) {
-        err = record_inode(work, &wanted[i], answer);
+    TRY(err);
+    for (size_t i = first; i < work->wanted.count && wanted[i].first == first; i++) {
+        TRY(record_inode(work, &wanted[i], answer));
     }
-    return err;
+    return ERR_OK;
 }
 
 /* Sends the current batch. */
@@ -130,17 +131,14 @@ static enum err flush(struct work *work)
 /* Sends the current batch and waits for all transactions. */
 static enum err drain(struct work *work)
 {
-    enum err err = flush(work);
-
-    return err == ERR_OK ? pipeline_wait(&work->pipeline) : err;
+    TRY(flush(work));
+    return pipeline_wait(&work->pipeline);
 }
 
 /* Appends a part to the batch. */
 static enum err add(struct work *work, Wire__Part *part)
 {
-    if (node_pack_part(part, &work->packed) != ERR_OK) {
-        return ERR_MEMORY;
-    }
+    TRY(node_pack_part(part, &work->packed));
     work->parts++;
     return ERR_OK;
 }
@@ -150,7 +148,10 @@ static enum err flush_if_full(struct work *work)
 {
     size_t bytes_max = upload_window_step_bytes(&work->copy->ctl->window, /* all_bytes */ 0);
 
-    return work->parts >= BATCH_PARTS || work->packed.len >= bytes_max ? flush(work) : ERR_OK;
+    if (work->parts < BATCH_PARTS && work->packed.len < bytes_max) {
+        return ERR_OK;
+    }
+    return flush(work);
 }
 
 /* ---- metadata ---- */
@@ -168,7 +169,9 @@ static void add_attribute(void *arg, const uint8_t *name, size_t name_len, const
         add(to->work, PART(XATTR, Xattr, xattr, .at = to->at, .name = wire_bytes(name, name_len),
                            .value = wire_bytes(value, value_len), .beyond_user = true));
 
-    to->work->err = to->work->err == ERR_OK ? err : to->work->err;
+    if (to->work->err == ERR_OK) {
+        to->work->err = err;
+    }
 }
 
 /* Restores the extended attributes of the node `saved`, then its other metadata. */
@@ -177,31 +180,22 @@ static enum err restore_metadata(struct work *work, uint64_t saved, Wire__Addres
     struct tree *tree = work->copy->tree;
     const struct tree_address from = {.ino = saved};
     struct attributes to = {.work = work, .at = at};
-    struct buffer writer = {0};
+    AUTO(buffer_done) struct buffer writer = {0};
     int64_t written_ns = 0;
     struct node_attr attr;
 
     work->err = ERR_OK;
-    enum err err = tree_xattrs(tree, &from, &everything, add_attribute, &to, &attr, &work->data);
-    if (err == ERR_OK) {
-        err = work->err;
-    }
-    if (err == ERR_OK) {
-        err = tree_writer(tree, &from, &everything, &writer, &written_ns);
-    }
-    if (err == ERR_OK) {
-        err =
-            add(work, PART(STAMP, Stamp, stamp, .at = at, .version = attr.version,
-                           .aversion = attr.aversion, .birth_ns = attr.birth_ns,
-                           .mtime_ns = attr.mtime_ns, .whole = true, .mode = attr.mode,
-                           .uid = attr.uid, .gid = attr.gid, .atime_ns = attr.atime_ns,
-                           .children_mtime_ns = attr.children_mtime_ns, .creates = attr.creates,
-                           .lifetime = (Wire__Lifetime)attr.lifetime, .face = (Wire__Face)attr.face,
-                           .open = !attr.native, .writer = wire_bytes(writer.data, writer.len),
-                           .written_ns = written_ns));
-    }
-    buffer_done(&writer);
-    return err;
+    TRY(tree_xattrs(tree, &from, &everything, add_attribute, &to, &attr, &work->data));
+    TRY(work->err);
+    TRY(tree_writer(tree, &from, &everything, &writer, &written_ns));
+    return add(work,
+               PART(STAMP, Stamp, stamp, .at = at, .version = attr.version,
+                    .aversion = attr.aversion, .birth_ns = attr.birth_ns, .mtime_ns = attr.mtime_ns,
+                    .whole = true, .mode = attr.mode, .uid = attr.uid, .gid = attr.gid,
+                    .atime_ns = attr.atime_ns, .children_mtime_ns = attr.children_mtime_ns,
+                    .creates = attr.creates, .lifetime = (Wire__Lifetime)attr.lifetime,
+                    .face = (Wire__Face)attr.face, .open = !attr.native,
+                    .writer = wire_bytes(writer.data, writer.len), .written_ns = written_ns));
 }
 
 /* ---- data ---- */
@@ -214,18 +208,19 @@ static enum err write_long(struct work *work, const struct node_attr *attr, Wire
     Wire__Request *request = REQUEST_WRITE(at, .truncate = true);
     Wire__WriteOp *write = request->op->write;
     struct node_attr now;
-    enum err err = drain(work);
 
+    if (attr->data_bytes > FILE_BYTES_LIMIT) {
+        return ERR_FILE_TOO_BIG;
+    }
+    TRY(drain(work));
     buffer_clear(&work->data);
-    for (uint64_t done = 0; err == ERR_OK && done < attr->data_bytes; done += FILE_BYTES_MAX) {
-        err = tree_read(work->copy->tree, &from, &everything, done, FILE_BYTES_MAX, &now,
-                        &work->data);
+    for (uint64_t done = 0; done < attr->data_bytes; done += FILE_BYTES_MAX) {
+        TRY(tree_read(work->copy->tree, &from, &everything, done, FILE_BYTES_MAX, &now,
+                      &work->data));
     }
-    if (err == ERR_OK) {
-        write->append = wire_bytes(work->data.data, work->data.len);
-        err = ctl_upload(ctl, &write->append, &write->upload, &write->upload_parts);
-    }
-    return err == ERR_OK ? ctl_ask(ctl, request, NULL) : err;
+    write->append = wire_bytes(work->data.data, work->data.len);
+    TRY(ctl_upload(ctl, &write->append, &write->upload, &write->upload_parts));
+    return ctl_ask(ctl, request, NULL);
 }
 
 /* ---- nodes ---- */
@@ -237,12 +232,12 @@ static enum err read_acl(struct work *work, const struct tree_address *from)
 {
     struct node_attr attr;
     bool is_of_mode = false;
-    enum err err = tree_acl(work->copy->tree, from, &everything, &attr, &work->acl, &is_of_mode);
 
-    if (err == ERR_OK && is_of_mode) {
+    TRY(tree_acl(work->copy->tree, from, &everything, &attr, &work->acl, &is_of_mode));
+    if (is_of_mode) {
         buffer_clear(&work->acl);
     }
-    return err;
+    return ERR_OK;
 }
 
 static void take_no_attribute(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
@@ -260,49 +255,45 @@ static enum err add_create(struct work *work, const struct node_attr *attr, Wire
     const struct tree_address from = {.ino = attr->ino};
     bool is_long = attr->data_bytes > SHORT_BYTES;
     struct node_attr now;
-    enum err err = read_acl(work, &from);
 
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = tree_xattrs(work->copy->tree, &from, &everything, take_no_attribute, NULL, &now,
-                      &work->holder);
+    TRY(read_acl(work, &from));
+    TRY(tree_xattrs(work->copy->tree, &from, &everything, take_no_attribute, NULL, &now,
+                    &work->holder));
     buffer_clear(&work->data);
-    if (err == ERR_OK && attr->data_bytes != 0 && !is_long) {
-        err = tree_read(work->copy->tree, &from, &everything, 0, SHORT_BYTES, &now, &work->data);
+    if (attr->data_bytes != 0 && !is_long) {
+        TRY(tree_read(work->copy->tree, &from, &everything, 0, SHORT_BYTES, &now, &work->data));
     }
-    if (err == ERR_OK) {
-        err = add(work, PART(CREATE, Create, create, .at = at, .kind = (Wire__Kind)attr->kind,
-                             .mode = attr->mode, .uid = attr->uid, .gid = attr->gid,
-                             .rdev = attr->rdev, .container = attr->container,
-                             .ttl_ms = attr->ttl_ms, .null_data = attr->null_data,
-                             .data = wire_bytes(work->data.data, work->data.len),
-                             .holder = wire_bytes(work->holder.data, work->holder.len),
-                             .acl = wire_bytes(work->acl.data, work->acl.len)));
+    TRY(add(work,
+            PART(CREATE, Create, create, .at = at, .kind = (Wire__Kind)attr->kind,
+                 .mode = attr->mode, .uid = attr->uid, .gid = attr->gid, .rdev = attr->rdev,
+                 .container = attr->container, .ttl_ms = attr->ttl_ms, .null_data = attr->null_data,
+                 .data = wire_bytes(work->data.data, work->data.len),
+                 .holder = wire_bytes(work->holder.data, work->holder.len),
+                 .acl = wire_bytes(work->acl.data, work->acl.len))));
+    if (is_long) {
+        return write_long(work, attr, at);
     }
-    return err == ERR_OK && is_long ? write_long(work, attr, at) : err;
+    return ERR_OK;
 }
 
 /* Call this before adding a create operation to the batch. The new node's inode number will then be recorded. */
-static enum err want_inode(struct work *work, bool is_dir, uint64_t what)
+static void want_inode(struct work *work, bool is_dir, uint64_t what)
 {
     const struct wanted_inode node = {
         .first = work->first_unsent, .part = work->parts, .is_dir = is_dir, .what = what};
 
-    return ARRAY_APPEND(&work->wanted, node);
+    ARRAY_APPEND(&work->wanted, node);
 }
 
 /* Queues a directory; its children are created later. */
-static enum err add_dir(struct work *work, const struct node_attr *attr, const Wire__Address *at)
+static void add_dir(struct work *work, const struct node_attr *attr, const Wire__Address *at)
 {
     const struct dir dir = {
         .saved = attr->ino, .parent = at->ino, .name = work->names.len, .name_len = at->name.len};
-    enum err err = want_inode(work, /* is_dir */ true, work->dirs.count);
 
-    if (err == ERR_OK) {
-        err = ARRAY_APPEND(&work->dirs, dir);
-    }
-    return err == ERR_OK ? buffer_append(&work->names, at->name.data, at->name.len) : err;
+    want_inode(work, /* is_dir */ true, work->dirs.count);
+    ARRAY_APPEND(&work->dirs, dir);
+    buffer_append(&work->names, at->name.data, at->name.len);
 }
 
 static bool has_own_quota(const struct work *work, uint64_t ino, struct tree_quota *out)
@@ -316,34 +307,32 @@ static enum err make_node(struct work *work, const struct node_attr *attr, Wire_
     struct restore_copy_counts *counts = &work->copy->counts;
     struct tree_quota quota;
     bool is_dir = attr->children != 0 || has_own_quota(work, attr->ino, &quota);
-    enum err err = flush_if_full(work);
 
+    TRY(flush_if_full(work));
     if (saved_is_ephemeral(attr)) {
         counts->ephemerals++;
-        return err;
+        return ERR_OK;
     }
     /* Create a hard-linked file at the first of its names. Create its other names as links. */
-    if (err == ERR_OK && attr->links > 1) {
-        err = drain(work); /* The file's create operation might still be in flight. */
+    if (attr->links > 1) {
+        TRY(drain(work)); /* The file's create operation might still be in flight. */
         const struct omap_entry *made = omap_get(work->linked, &attr->ino, sizeof attr->ino);
-        if (err == ERR_OK && made != NULL) {
+        if (made != NULL) {
             return add(work, PART(LINK, Link, link, .at = AT_INO(get_be64(made->value)), .to = at));
         }
-        if (err == ERR_OK) {
-            err = want_inode(work, /* is_dir */ false, attr->ino);
-        }
+        want_inode(work, /* is_dir */ false, attr->ino);
     }
-    if (err == ERR_OK && is_dir) {
-        err = add_dir(work, attr, at);
-    }
-    if (err != ERR_OK) {
-        return err;
+    if (is_dir) {
+        add_dir(work, attr, at);
     }
     counts->nodes++;
     counts->bytes += attr->data_bytes;
     counts->locked += work->has_locks && tree_lock_fence(work->copy->tree, attr->ino) != 0;
-    err = add_create(work, attr, at);
-    return err == ERR_OK && !is_dir ? restore_metadata(work, attr->ino, at) : err;
+    TRY(add_create(work, attr, at));
+    if (is_dir) {
+        return ERR_OK;
+    }
+    return restore_metadata(work, attr->ino, at);
 }
 
 /* ---- directories ---- */
@@ -366,29 +355,28 @@ static enum err make_child(void *arg, const char *name, const struct node_attr *
  * count of the whole subtree. The second call sets the real limits at the end. */
 static enum err set_quota(struct work *work, uint64_t made, const struct tree_quota *quota)
 {
-    enum err err = drain(work);
-
-    return err == ERR_OK ? ctl_ask(work->copy->ctl,
-                                   REQUEST_QUOTA(AT_INO(made), .set_nodes = true, .set_bytes = true,
-                                                 .nodes_max = quota->nodes_max,
-                                                 .bytes_max = quota->bytes_max),
-                                   NULL)
-                         : err;
+    TRY(drain(work));
+    return ctl_ask(work->copy->ctl,
+                   REQUEST_QUOTA(AT_INO(made), .set_nodes = true, .set_bytes = true,
+                                 .nodes_max = quota->nodes_max, .bytes_max = quota->bytes_max),
+                   NULL);
 }
 
 static enum err fill_dir(struct work *work, size_t i)
 {
     static const struct tree_quota open = {.nodes_max = UINT64_MAX, .bytes_max = UINT64_MAX};
     struct tree_quota quota;
-    enum err err = dir_at(work, i)->made == 0 ? drain(work) : ERR_OK;
+
+    if (dir_at(work, i)->made == 0) {
+        TRY(drain(work));
+    }
     /* Copy the struct, because adding subdirectories can reallocate work->dirs. */
     const struct dir dir = *dir_at(work, i);
-
-    if (err == ERR_OK && has_own_quota(work, dir.saved, &quota)) {
-        err = set_quota(work, dir.made, &open);
+    if (has_own_quota(work, dir.saved, &quota)) {
+        TRY(set_quota(work, dir.made, &open));
     }
     struct parent parent = {.work = work, .made = dir.made};
-    return err == ERR_OK ? saved_each_child(work->copy->tree, dir.saved, make_child, &parent) : err;
+    return saved_each_child(work->copy->tree, dir.saved, make_child, &parent);
 }
 
 /* Restores a directory's metadata and quota. Call after all nodes exist. */
@@ -396,15 +384,14 @@ static enum err finish_dir(struct work *work, size_t i)
 {
     const struct dir *dir = dir_at(work, i);
     struct tree_quota quota;
-    enum err err = flush_if_full(work);
 
-    if (err == ERR_OK) {
-        err = restore_metadata(work, dir->saved,
-                               AT_NAME(dir->parent, work->names.data + dir->name, dir->name_len));
+    TRY(flush_if_full(work));
+    TRY(restore_metadata(work, dir->saved,
+                         AT_NAME(dir->parent, work->names.data + dir->name, dir->name_len)));
+    if (has_own_quota(work, dir->saved, &quota)) {
+        return set_quota(work, dir->made, &quota);
     }
-    return err == ERR_OK && has_own_quota(work, dir->saved, &quota)
-               ? set_quota(work, dir->made, &quota)
-               : err;
+    return ERR_OK;
 }
 
 /* ---- the whole copy ---- */
@@ -413,7 +400,8 @@ static bool add_session_id(void *arg, const struct tree_session *session)
 {
     struct work *work = arg;
 
-    return buffer_append_be64(&work->data, session->id) == ERR_OK;
+    buffer_append_be64(&work->data, session->id);
+    return true;
 }
 
 /* True if any session in the snapshot holds locks. If no session does, the copy can skip the slow search for locks at
@@ -429,9 +417,24 @@ static bool has_locks(struct work *work)
     return is_any;
 }
 
+static void work_done(struct work *work)
+{
+    /* The callbacks of pending transactions still use `work`. */
+    (void)pipeline_wait(&work->pipeline);
+    buffer_done(&work->packed);
+    ARRAY_DONE(&work->wanted);
+    ARRAY_DONE(&work->dirs);
+    buffer_done(&work->names);
+    buffer_done(&work->data);
+    buffer_done(&work->acl);
+    buffer_done(&work->holder);
+    omap_free(work->linked);
+}
+
 enum err restore_copy_run(struct restore_copy *copy, const struct restore_copy_top *tops,
                           size_t count)
 {
+    AUTO(work_done)
     struct work work = {.copy = copy,
                         .linked = omap_new(),
                         .pipeline = {.ctl = copy->ctl,
@@ -439,38 +442,20 @@ enum err restore_copy_run(struct restore_copy *copy, const struct restore_copy_t
                                      .count_max = TRANSACTIONS_MAX,
                                      .take = take_answer,
                                      .arg = &work}};
-    enum err err = work.linked != NULL ? ERR_OK : ERR_MEMORY;
 
-    if (err == ERR_OK) {
-        work.has_locks = has_locks(&work);
+    work.has_locks = has_locks(&work);
+    for (size_t i = 0; i < count; i++) {
+        TRY(make_node(&work, &tops[i].from,
+                      AT_NAME(tops[i].to, tops[i].name, strlen(tops[i].name))));
     }
-    for (size_t i = 0; err == ERR_OK && i < count; i++) {
-        err = make_node(&work, &tops[i].from,
-                        AT_NAME(tops[i].to, tops[i].name, strlen(tops[i].name)));
+    for (size_t i = 0; i < work.dirs.count; i++) {
+        TRY(fill_dir(&work, i));
     }
-    for (size_t i = 0; err == ERR_OK && i < work.dirs.count; i++) {
-        err = fill_dir(&work, i);
+    TRY(drain(&work));
+    for (size_t i = 0; i < work.dirs.count; i++) {
+        TRY(finish_dir(&work, i));
     }
-    if (err == ERR_OK) {
-        err = drain(&work);
-    }
-    for (size_t i = 0; err == ERR_OK && i < work.dirs.count; i++) {
-        err = finish_dir(&work, i);
-    }
-    if (err == ERR_OK) {
-        err = drain(&work);
-    }
-    /* The callbacks of pending transactions still use `work`. */
-    (void)pipeline_wait(&work.pipeline);
-    buffer_done(&work.packed);
-    ARRAY_DONE(&work.wanted);
-    ARRAY_DONE(&work.dirs);
-    buffer_done(&work.names);
-    buffer_done(&work.data);
-    buffer_done(&work.acl);
-    buffer_done(&work.holder);
-    omap_free(work.linked);
-    return err;
+    return drain(&work);
 }
 
 void restore_copy_print(const struct ctl *ctl, const struct restore_copy_counts *counts)

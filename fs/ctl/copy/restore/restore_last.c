@@ -45,67 +45,60 @@ struct search {
 
 /* ---- the log ---- */
 
-static enum err make_key(struct search *search, ProtobufCBinaryData path, uint64_t zxid)
+static void make_key(struct search *search, ProtobufCBinaryData path, uint64_t zxid)
 {
     uint8_t tail[9] = {0};
 
     put_be64(tail + 1, ~zxid);
     buffer_clear(&search->key);
-    (void)buffer_append(&search->key, path.data, path.len);
-    return buffer_append(&search->key, tail, sizeof tail);
+    buffer_append(&search->key, path.data, path.len);
+    buffer_append(&search->key, tail, sizeof tail);
 }
 
-static enum err note_end(struct search *search, ProtobufCBinaryData path, struct end end)
+static void note_end(struct search *search, ProtobufCBinaryData path, struct end end)
 {
-    enum err err = make_key(search, path, end.zxid);
-
-    return err == ERR_OK
-               ? omap_put(search->ends, search->key.data, search->key.len, &end, sizeof end)
-               : err;
+    make_key(search, path, end.zxid);
+    omap_put(search->ends, search->key.data, search->key.len, &end, sizeof end);
 }
 
 /* `rm -r` empties the data of a directory just before it removes the directory, so that change belongs to the removal. */
-static enum err note_emptying(struct search *search, const Wire__LoggedChange *change)
+static void note_emptying(struct search *search, const Wire__LoggedChange *change)
 {
     const struct omap_entry *found = omap_get(search->removals, &change->ino, sizeof change->ino);
     uint64_t removal = 0;
-    enum err err = ERR_OK;
 
     if (found != NULL) {
         memcpy(&removal, found->value, sizeof removal);
     }
     if (removal == 0 || removal == change->zxid) {
-        return ERR_OK;
+        return;
     }
     if (change->kind == WIRE__EVENT_KIND__EVENT_DATA && change->data_bytes == 0 &&
         change->node_kind == WIRE__KIND__KIND_DIR) {
-        err = note_end(search, change->path, (struct end){removal, change->zxid - 1, true});
+        note_end(search, change->path, (struct end){removal, change->zxid - 1, true});
     }
     removal = 0;
-    return err == ERR_OK ? omap_put(search->removals, &change->ino, sizeof change->ino, &removal,
-                                    sizeof removal)
-                         : err;
+    omap_put(search->removals, &change->ino, sizeof change->ino, &removal, sizeof removal);
 }
 
 /* Log entries must come newest first. */
-static enum err note_change(struct search *search, const Wire__LoggedChange *change)
+static void note_change(struct search *search, const Wire__LoggedChange *change)
 {
     const struct end end = {.zxid = change->zxid,
                             .state_zxid = change->zxid - 1,
                             .is_removal = change->kind == WIRE__EVENT_KIND__EVENT_REMOVED};
-    enum err err = note_emptying(search, change);
 
-    if (err == ERR_OK && (end.is_removal || change->kind == WIRE__EVENT_KIND__EVENT_RENAMED)) {
-        err = note_end(search, change->path, end);
+    note_emptying(search, change);
+    if (end.is_removal || change->kind == WIRE__EVENT_KIND__EVENT_RENAMED) {
+        note_end(search, change->path, end);
     }
-    if (err == ERR_OK && change->exchanged) {
-        err = note_end(search, change->to_path, end);
+    if (change->exchanged) {
+        note_end(search, change->to_path, end);
     }
-    if (err == ERR_OK && end.is_removal) {
-        err = omap_put(search->removals, &change->ino, sizeof change->ino, &change->zxid,
-                       sizeof change->zxid);
+    if (end.is_removal) {
+        omap_put(search->removals, &change->ino, sizeof change->ino, &change->zxid,
+                 sizeof change->zxid);
     }
-    return err;
 }
 
 static enum err read_log(struct search *search)
@@ -113,36 +106,31 @@ static enum err read_log(struct search *search)
     const struct subtree *past = search->past;
     uint64_t zxid = 0;
     uint32_t skip = 0;
-    enum err err = ERR_OK;
 
-    for (bool is_done = false; err == ERR_OK && !is_done;) {
-        Wire__Answer *page = NULL;
-        err = ctl_ask(
-            past->ctl,
-            REQUEST_LOG(AT_PATH(past->top, strlen(past->top)), .zxid = zxid, .skip = skip), &page);
-        if (err != ERR_OK) {
-            return err;
+    for (;;) {
+        AUTO_ANSWER Wire__Answer *page = NULL;
+        TRY(ctl_ask(past->ctl,
+                    REQUEST_LOG(AT_PATH(past->top, strlen(past->top)), .zxid = zxid, .skip = skip),
+                    &page));
+        for (size_t i = 0; i < page->n_changes && page->changes[i]->zxid > past->zxid; i++) {
+            note_change(search, page->changes[i]);
         }
-        for (size_t i = 0;
-             err == ERR_OK && i < page->n_changes && page->changes[i]->zxid > past->zxid; i++) {
-            err = note_change(search, page->changes[i]);
+        if (page->end || page->next_zxid <= past->zxid) {
+            return ERR_OK;
         }
-        is_done = page->end || page->next_zxid <= past->zxid;
-        if (!is_done && zxid != 0 &&
+        if (zxid != 0 &&
             (page->next_zxid > zxid || (page->next_zxid == zxid && page->next_skip <= skip))) {
-            err = ERR_MALFORMED;
+            return ERR_MALFORMED; /* Without progress the loop would never end. */
         }
         zxid = page->next_zxid;
         skip = page->next_skip;
-        ctl_free(page);
     }
-    return err;
 }
 
 /* ---- the last states ---- */
 
 /* Replaces *end by the next older end of search->path or of a directory above it. Its zxid is 0 if there is none. */
-static enum err find_older_end(struct search *search, struct end *end)
+static void find_older_end(struct search *search, struct end *end)
 {
     const struct buffer *path = &search->path;
     const struct buffer *key = &search->key;
@@ -153,9 +141,7 @@ static enum err find_older_end(struct search *search, struct end *end)
         if (len != path->len && path->data[len] != '/') {
             continue;
         }
-        if (make_key(search, wire_bytes(path->data, len), zxid_max) != ERR_OK) {
-            return ERR_MEMORY;
-        }
+        make_key(search, wire_bytes(path->data, len), zxid_max);
         const struct omap_entry *found = omap_seek(search->ends, key->data, key->len);
         if (found != NULL && found->key_len == key->len &&
             memcmp(found->key, key->data, len + 1) == 0 &&
@@ -163,7 +149,6 @@ static enum err find_older_end(struct search *search, struct end *end)
             memcpy(end, found->value, sizeof *end);
         }
     }
-    return ERR_OK;
 }
 
 /* Emptying a directory has changed its date, and makes a ZooKeeper node with data look like a file. */
@@ -240,9 +225,8 @@ static enum err try_older_ends(struct search *search, bool *out_is_any)
             continue;
         }
         subtree_join(past->top, past->nodes[i].path, &search->path);
-        if (find_older_end(search, &name->end) != ERR_OK) {
-            pipeline.err = ERR_MEMORY;
-        } else if (name->end.zxid == 0) {
+        find_older_end(search, &name->end);
+        if (name->end.zxid == 0) {
             name->is_sought = false;
         } else {
             *out_is_any = true;
@@ -354,14 +338,13 @@ static enum err compare_present_acls(struct search *search)
 }
 
 /* Sets `newest` of each missing name. */
-static enum err find_newest(struct search *search)
+static void find_newest(struct search *search)
 {
     const struct subtree *past = search->past;
     struct omap *states = omap_new();
-    enum err err = states != NULL ? ERR_OK : ERR_MEMORY;
 
     /* The first round fills the map. */
-    for (size_t step = 0; err == ERR_OK && step < 2 * past->count; step++) {
+    for (size_t step = 0; step < 2 * past->count; step++) {
         size_t i = step % past->count;
         size_t *newest = &search->names[i].newest;
         const struct plan_state state = plan_match_state(&past->nodes[i].attr);
@@ -375,11 +358,10 @@ static enum err find_newest(struct search *search)
         }
         if (found == NULL || subtree_source_zxid(past, &past->nodes[i]) >
                                  subtree_source_zxid(past, &past->nodes[*newest])) {
-            err = omap_put(states, &state, sizeof state, &i, sizeof i);
+            omap_put(states, &state, sizeof state, &i, sizeof i);
         }
     }
     omap_free(states);
-    return err;
 }
 
 static enum err take_link(void *arg, size_t index, enum err err, const Wire__Answer *answer)
@@ -404,10 +386,10 @@ static enum err take_link(void *arg, size_t index, enum err err, const Wire__Ans
 static enum err find_links(struct search *search)
 {
     struct subtree *past = search->past;
-    struct pipeline pipeline = {
-        .ctl = past->ctl, .take = take_link, .arg = search, .err = find_newest(search)};
+    struct pipeline pipeline = {.ctl = past->ctl, .take = take_link, .arg = search};
     struct buffer *path = &search->path;
 
+    find_newest(search);
     for (size_t i = 0; pipeline.err == ERR_OK && i < past->count; i++) {
         size_t newest = search->names[i].newest;
         if (newest == i || past->nodes[i].attr.links <= 1) {
@@ -425,8 +407,8 @@ static enum err find_links(struct search *search)
 static enum err run(struct search *search, const struct subtree *today)
 {
     struct subtree *past = search->past;
-    enum err err = read_log(search);
 
+    TRY(read_log(search));
     for (size_t i = 0; i < past->count; i++) {
         bool is_missing = subtree_find(today, past->nodes[i].path) == SUBTREE_NONE;
         search->names[i] = (struct name){.end.zxid = is_missing ? UINT64_MAX : 0,
@@ -434,40 +416,35 @@ static enum err run(struct search *search, const struct subtree *today)
                                          .is_sought = is_missing};
         past->nodes[i].has_other_name = false;
     }
-    for (bool is_any = true; err == ERR_OK && is_any;) {
-        err = try_older_ends(search, &is_any);
+    for (bool is_any = true; is_any;) {
+        TRY(try_older_ends(search, &is_any));
     }
-    if (err == ERR_OK) {
-        err = read_acls(search);
+    TRY(read_acls(search));
+    if (strcmp(past->top, today->top) == 0) {
+        TRY(find_other_names(search));
     }
-    if (err == ERR_OK && strcmp(past->top, today->top) == 0) {
-        err = find_other_names(search);
-    }
-    if (err == ERR_OK) {
-        err = compare_present_acls(search);
-    }
-    return err == ERR_OK ? find_links(search) : err;
+    TRY(compare_present_acls(search));
+    return find_links(search);
+}
+
+static void search_done(struct search *search)
+{
+    omap_free(search->ends);
+    omap_free(search->removals);
+    free(search->names);
+    buffer_done(&search->key);
+    buffer_done(&search->path);
 }
 
 enum err restore_last_states(struct subtree *past, const struct subtree *today)
 {
+    AUTO(search_done)
     struct search search = {.past = past,
                             .ends = omap_new(),
                             .removals = omap_new(),
-                            .names = calloc(past->count + 1, sizeof(struct name))};
-    enum err err = ERR_OK;
+                            .names = xcalloc(past->count + 1, sizeof(struct name))};
 
     subtree_join(past->top, "", &past->path);
     subtree_drop_answers(past);
-    if (search.ends == NULL || search.removals == NULL || search.names == NULL) {
-        err = ERR_MEMORY;
-    } else if (err == ERR_OK) {
-        err = run(&search, today);
-    }
-    omap_free(search.ends);
-    omap_free(search.removals);
-    free(search.names);
-    buffer_done(&search.key);
-    buffer_done(&search.path);
-    return err;
+    return run(&search, today);
 }

@@ -97,11 +97,7 @@ static enum err set_metadata(struct local *local, const char *path, const struct
         local->incomplete++;
         mode &= ~(uint32_t)(S_ISUID | S_ISGID);
     }
-    enum err err =
-        tree_xattrs(local->tree, &from, &everything, set_attribute, &to, &unused, &local->data);
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(tree_xattrs(local->tree, &from, &everything, set_attribute, &to, &unused, &local->data));
     if (to.lacks_acl) { /* The mode alone would let in users whom the ACL keeps out. */
         mode &= ~(uint32_t)(S_IRWXG | S_IRWXO);
     }
@@ -149,15 +145,12 @@ static enum err write_file(struct local *local, const char *path, const struct n
 
 static enum err write_link(struct local *local, const char *path, const struct node_attr *attr)
 {
-    enum err err = read_data(local, attr, 0);
-
-    if (err == ERR_OK) {
-        err = buffer_append(&local->data, "", 1);
-    }
-    if (err == ERR_OK && symlink((const char *)local->data.data, path) != 0) {
+    TRY(read_data(local, attr, 0));
+    buffer_append_u8(&local->data, 0);
+    if (symlink((const char *)local->data.data, path) != 0) {
         return fail(local, path);
     }
-    return err;
+    return ERR_OK;
 }
 
 /* Fails with ERR_PERM, and prints nothing, for a device that the user may not create. */
@@ -184,10 +177,11 @@ static enum err write_leaf(struct local *local, const char *path, const struct n
         local->incomplete++;
         return ERR_OK;
     }
-    if (err == ERR_OK && attr->links > 1) {
-        err = omap_put(local->linked, &attr->ino, sizeof attr->ino, path, strlen(path) + 1);
+    TRY(err);
+    if (attr->links > 1) {
+        omap_put(local->linked, &attr->ino, sizeof attr->ino, path, strlen(path) + 1);
     }
-    return err == ERR_OK ? set_metadata(local, path, attr) : err;
+    return set_metadata(local, path, attr);
 }
 
 static enum err write_dir(struct local *local, const char *path, const struct node_attr *attr)
@@ -195,28 +189,18 @@ static enum err write_dir(struct local *local, const char *path, const struct no
     if (mkdir(path, 0700) != 0) {
         return fail(local, path);
     }
-    const struct local_dir dir = {.path = strdup(path), .attr = *attr};
-    if (dir.path == NULL || ARRAY_APPEND(&local->dirs, dir) != ERR_OK) {
-        free(dir.path);
-        return ERR_MEMORY;
-    }
+    const struct local_dir dir = {.path = xstrdup(path), .attr = *attr};
+    ARRAY_APPEND(&local->dirs, dir);
     if (attr->data_bytes == 0) {
         return ERR_OK;
     }
-    char *data_path = NULL;
-    if (asprintf(&data_path, "%s/" SUBTREE_DATA_NAME, path) < 0) {
-        return ERR_MEMORY;
-    }
+    AUTO_FREE char *data_path = xprintf("%s/" SUBTREE_DATA_NAME, path);
     struct node_attr of_data = *attr;
     of_data.kind = NODE_FILE;
     of_data.face = FACE_BY_CONTENT;
     of_data.mode &= DEFFILEMODE;
-    enum err err = write_file(local, data_path, attr);
-    if (err == ERR_OK) {
-        err = set_metadata(local, data_path, &of_data);
-    }
-    free(data_path);
-    return err;
+    TRY(write_file(local, data_path, attr));
+    return set_metadata(local, data_path, &of_data);
 }
 
 static enum err write_node(struct local *local, const char *path, const struct node_attr *attr)
@@ -232,20 +216,18 @@ static enum err write_node(struct local *local, const char *path, const struct n
     }
     local->counts.nodes++;
     local->counts.bytes += attr->data_bytes;
-    return saved_is_dir(attr) ? write_dir(local, path, attr) : write_leaf(local, path, attr);
+    if (saved_is_dir(attr)) {
+        return write_dir(local, path, attr);
+    }
+    return write_leaf(local, path, attr);
 }
 
 static enum err write_child(void *arg, const char *name, const struct node_attr *attr)
 {
     struct local *local = arg;
-    char *path = NULL;
+    AUTO_FREE char *path = xprintf("%s/%s", local->parent, name);
 
-    if (asprintf(&path, "%s/%s", local->parent, name) < 0) {
-        return ERR_MEMORY;
-    }
-    enum err err = write_node(local, path, attr);
-    free(path);
-    return err;
+    return write_node(local, path, attr);
 }
 
 /* ---- the whole copy ---- */
@@ -253,16 +235,19 @@ static enum err write_child(void *arg, const char *name, const struct node_attr 
 static enum err write_all(struct local *local, const struct node_attr *from, const char *name)
 {
     local->parent = local->top;
-    enum err err = name[0] != '\0' ? write_child(local, name, from)
-                                   : saved_each_child(local->tree, from->ino, write_child, local);
-    for (size_t i = 0; err == ERR_OK && i < local->dirs.count; i++) {
+    if (name[0] != '\0') {
+        TRY(write_child(local, name, from));
+    } else {
+        TRY(saved_each_child(local->tree, from->ino, write_child, local));
+    }
+    for (size_t i = 0; i < local->dirs.count; i++) {
         local->parent = local->dirs.items[i].path;
-        err = saved_each_child(local->tree, local->dirs.items[i].attr.ino, write_child, local);
+        TRY(saved_each_child(local->tree, local->dirs.items[i].attr.ino, write_child, local));
     }
-    for (size_t i = local->dirs.count; err == ERR_OK && i-- > 0;) {
-        err = set_metadata(local, local->dirs.items[i].path, &local->dirs.items[i].attr);
+    for (size_t i = local->dirs.count; i-- > 0;) {
+        TRY(set_metadata(local, local->dirs.items[i].path, &local->dirs.items[i].attr));
     }
-    return err;
+    return ERR_OK;
 }
 
 static enum err check_target(struct local *local, int fd)
@@ -289,27 +274,24 @@ static enum err write_target(struct local *local, const struct node_attr *from, 
     if (mkdir(local->target, 0700) != 0 && errno != EEXIST) {
         return fail(local, local->top);
     }
-    int fd = open(local->target, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    AUTO_CLOSE int fd = open(local->target, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
         return fail(local, local->top);
     }
     (void)snprintf(local->top, sizeof local->top, "/proc/self/fd/%d", fd);
-    enum err err = check_target(local, fd);
-    if (err == ERR_OK) {
-        err = write_all(local, from, name);
+    TRY(check_target(local, fd));
+    TRY(write_all(local, from, name));
+    if (syncfs(fd) != 0) {
+        return fail(local, local->top);
     }
-    if (err == ERR_OK && syncfs(fd) != 0) {
-        err = fail(local, local->top);
-    }
-    (void)close(fd);
-    return err;
+    return ERR_OK;
 }
 
 enum ctl_exit restore_local(struct ctl *ctl, struct tree *tree, const struct node_attr *from,
                             const char *name, const char *directory)
 {
     struct local local = {.tree = tree, .target = directory, .linked = omap_new()};
-    enum err err = local.linked != NULL ? write_target(&local, from, name) : ERR_MEMORY;
+    enum err err = write_target(&local, from, name);
 
     ctl_progress_end();
     if (err == ERR_OK) {

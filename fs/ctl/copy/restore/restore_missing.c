@@ -58,23 +58,18 @@ static enum err find_staging(struct comparison *comparison)
     struct missing *missing = comparison->missing;
     struct ctl *ctl = missing->copy.ctl;
     struct staging staging = {.ino = 0};
-    enum err err =
-        staging_choose(ctl, wire_text(comparison->dir.path), comparison->dir.ino, &staging.place);
 
-    for (size_t i = 0; err == ERR_OK && i < missing->stagings.count; i++) {
+    TRY(staging_choose(ctl, wire_text(comparison->dir.path), comparison->dir.ino, &staging.place));
+    for (size_t i = 0; i < missing->stagings.count; i++) {
         if (missing->stagings.items[i].place == staging.place) {
             comparison->staging = missing->stagings.items[i].ino;
             return ERR_OK;
         }
     }
-    if (err == ERR_OK) {
-        err = staging_make(ctl, staging.place, &staging.ino);
-    }
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(staging_make(ctl, staging.place, &staging.ino));
     comparison->staging = staging.ino;
-    return ARRAY_APPEND(&missing->stagings, staging);
+    ARRAY_APPEND(&missing->stagings, staging);
+    return ERR_OK;
 }
 
 static enum err add_gap(struct comparison *comparison, const char *path,
@@ -82,20 +77,15 @@ static enum err add_gap(struct comparison *comparison, const char *path,
 {
     struct missing *missing = comparison->missing;
     struct restore_copy_top top = {.from = *attr};
-    enum err err =
-        comparison->staging == 0 && !missing->is_dry_run ? find_staging(comparison) : ERR_OK;
 
-    if (err != ERR_OK) {
-        return err;
+    if (comparison->staging == 0 && !missing->is_dry_run) {
+        TRY(find_staging(comparison));
     }
-    char *copied = strdup(path);
-    if (copied == NULL || ARRAY_APPEND(&missing->paths, copied) != ERR_OK) {
-        free(copied);
-        return ERR_MEMORY;
-    }
+    ARRAY_APPEND(&missing->paths, xstrdup(path));
     top.to = comparison->staging;
     (void)snprintf(top.name, sizeof top.name, "%zu", missing->tops.count);
-    return ARRAY_APPEND(&missing->tops, top);
+    ARRAY_APPEND(&missing->tops, top);
+    return ERR_OK;
 }
 
 /* `present` is the node that has the path now, or NULL. */
@@ -116,11 +106,8 @@ static enum err compare_node(struct comparison *comparison, const char *path,
         message_warn_about(path, ERR_OK, "it stays, and is in the way of a directory");
         return ERR_OK;
     }
-    const struct shared_dir dir = {.path = strdup(path), .saved = attr->ino, .ino = present->ino};
-    if (dir.path == NULL || ARRAY_APPEND(&comparison->missing->dirs, dir) != ERR_OK) {
-        free(dir.path);
-        return ERR_MEMORY;
-    }
+    const struct shared_dir dir = {.path = xstrdup(path), .saved = attr->ino, .ino = present->ino};
+    ARRAY_APPEND(&comparison->missing->dirs, dir);
     return ERR_OK;
 }
 
@@ -135,18 +122,13 @@ static enum err compare_child(void *arg, const char *name, const struct node_att
     const struct list *present = &comparison->present;
     const char *dir = comparison->dir.path;
     Wire__Entry **found = NULL;
-    char *path = NULL;
 
     if (present->count != 0) {
         found =
             bsearch(name, present->entries, present->count, sizeof(Wire__Entry *), compare_name);
     }
-    if (asprintf(&path, "%s/%s", dir[1] != '\0' ? dir : "", name) < 0) {
-        return ERR_MEMORY;
-    }
-    enum err err = compare_node(comparison, path, attr, found != NULL ? (*found)->attr : NULL);
-    free(path);
-    return err;
+    AUTO_FREE char *path = xprintf("%s/%s", dir[1] != '\0' ? dir : "", name);
+    return compare_node(comparison, path, attr, found != NULL ? (*found)->attr : NULL);
 }
 
 static enum err compare_dir(struct missing *missing, struct shared_dir dir)
@@ -167,20 +149,19 @@ static enum err find_gaps(struct missing *missing, const struct node_attr *from,
     struct ctl *ctl = missing->copy.ctl;
     const char *top = ctl_target(ctl);
     size_t parent_len = (size_t)(strrchr(top, '/') - top);
-    struct comparison above = {
-        .missing = missing,
-        .dir = {.path = strndup(top, parent_len != 0 ? parent_len : 1), .ino = parent}};
+    AUTO_FREE char *parent_path = xstrndup(top, parent_len != 0 ? parent_len : 1);
+    struct comparison above = {.missing = missing, .dir = {.path = parent_path, .ino = parent}};
     Wire__Attr present;
-    enum err err = above.dir.path != NULL ? node_stat(ctl, AT_TARGET(ctl), &present) : ERR_MEMORY;
+    enum err err = node_stat(ctl, AT_TARGET(ctl), &present);
 
-    if (err == ERR_OK || err == ERR_NO_NODE) {
-        err = compare_node(&above, top, from, err == ERR_OK ? &present : NULL);
+    if (err != ERR_OK && err != ERR_NO_NODE) {
+        return err;
     }
-    free(above.dir.path);
-    for (size_t i = 0; err == ERR_OK && i < missing->dirs.count; i++) {
-        err = compare_dir(missing, missing->dirs.items[i]);
+    TRY(compare_node(&above, top, from, err == ERR_OK ? &present : NULL));
+    for (size_t i = 0; i < missing->dirs.count; i++) {
+        TRY(compare_dir(missing, missing->dirs.items[i]));
     }
-    return err;
+    return ERR_OK;
 }
 
 /* ---- filling ---- */
@@ -207,7 +188,8 @@ static enum err take_renamed(void *arg, size_t gap, enum err err, const Wire__An
         return err;
     }
     print_gap(missing, gap);
-    return ARRAY_APPEND(&missing->filled, missing->paths.items[gap]);
+    ARRAY_APPEND(&missing->filled, missing->paths.items[gap]);
+    return ERR_OK;
 }
 
 static enum err fill_gaps(struct missing *missing)

@@ -112,19 +112,17 @@ static enum err replace_part(struct subtree *past, size_t index)
 
 enum err restore_parts_replace(struct subtree *past, const struct subtree *today)
 {
-    enum err err = ERR_OK;
-
-    for (size_t i = past->count; err == ERR_OK && i-- > 0;) {
+    for (size_t i = past->count; i-- > 0;) {
         const struct subtree_node *node = &past->nodes[i];
         if (!node->attr.stays_open || subtree_is_dir(node)) {
             continue;
         }
         size_t now = subtree_find(today, node->path);
         if (now == SUBTREE_NONE || !subtree_is_same_version(node, &today->nodes[now])) {
-            err = replace_part(past, i);
+            TRY(replace_part(past, i));
         }
     }
-    return err;
+    return ERR_OK;
 }
 
 void restore_parts_warn(const struct plan *plan)

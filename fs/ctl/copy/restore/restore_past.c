@@ -63,12 +63,12 @@ static enum err mark_unseen(const struct subtree *past, struct subtree *today)
 {
     /* the inode numbers of the past nodes whose kind allows children */
     struct omap *seen = omap_new();
-    enum err err = seen != NULL ? ERR_OK : ERR_MEMORY;
+    enum err err = ERR_OK;
 
-    for (size_t i = 0; err == ERR_OK && i < past->count; i++) {
+    for (size_t i = 0; i < past->count; i++) {
         const Wire__Attr *attr = &past->nodes[i].attr;
         if (attr->kind == WIRE__KIND__KIND_DIR || attr->kind == WIRE__KIND__KIND_PLAIN) {
-            err = omap_put(seen, &attr->ino, sizeof attr->ino, "", 0);
+            omap_put(seen, &attr->ino, sizeof attr->ino, "", 0);
         }
     }
     for (size_t i = 1; err == ERR_OK && i < today->count; i++) {
@@ -135,15 +135,13 @@ static enum err check_room(const struct restore *restore)
 static enum err make_plan(struct restore *restore)
 {
     struct plan *plan = &restore->plan;
-    enum err err = plan_prepare(plan, restore->ctl);
 
-    if (err == ERR_OK) {
-        err = plan_make(plan);
+    TRY(plan_prepare(plan, restore->ctl));
+    TRY(plan_make(plan));
+    if (plan->lost_bytes == 0 || restore->is_forced) {
+        return ERR_OK;
     }
-    if (err == ERR_OK && plan->lost_bytes != 0 && !restore->is_forced) {
-        err = check_room(restore);
-    }
-    return err;
+    return check_room(restore);
 }
 
 static enum err send_plan(struct restore *restore)
@@ -206,6 +204,19 @@ static bool check_request(struct restore *restore)
            request->guard(request->arg, &restore->past, &restore->today);
 }
 
+static enum err read_today(struct restore *restore)
+{
+    subtree_done(&restore->today);
+    TRY(subtree_read(&restore->today));
+    if (is_in_place(restore) && restore->today.zxid == 0 && !restore->only_missing) {
+        TRY(mark_unseen(&restore->past, &restore->today));
+    }
+    if (restore->request != NULL && restore->request->wants_whole) {
+        return restore_parts_replace(&restore->past, &restore->today);
+    }
+    return ERR_OK;
+}
+
 static enum ctl_exit compare_and_send(struct restore *restore)
 {
     const struct restore_request *request = restore->request;
@@ -213,15 +224,7 @@ static enum ctl_exit compare_and_send(struct restore *restore)
 
     for (unsigned tries = 1;; tries++) {
         plan_done(plan);
-        subtree_done(&restore->today);
-        enum err err = subtree_read(&restore->today);
-        if (err == ERR_OK && is_in_place(restore) && restore->today.zxid == 0 &&
-            !restore->only_missing) {
-            err = mark_unseen(&restore->past, &restore->today);
-        }
-        if (err == ERR_OK && request != NULL && request->wants_whole) {
-            err = restore_parts_replace(&restore->past, &restore->today);
-        }
+        enum err err = read_today(restore);
         if (err == ERR_BAD_VERSION && tries < PLAN_TRIES_MAX) {
             continue;
         }

@@ -33,29 +33,19 @@ struct search {
     bool has_failed;
 };
 
-static enum err add_dir(struct search *search, uint64_t ino, char *path)
+static void add_dir(struct search *search, uint64_t ino, char *path)
 {
-    const struct dir dir = {.ino = ino, .path = path};
-
-    if (path == NULL || ARRAY_APPEND(&search->dirs, dir) != ERR_OK) {
-        free(path);
-        return ERR_MEMORY;
-    }
-    return ERR_OK;
+    ARRAY_APPEND(&search->dirs, (struct dir){.ino = ino, .path = path});
 }
 
 static enum err take_child(void *arg, const char *name, const struct node_attr *attr)
 {
     struct search *search = arg;
-    char *path = NULL;
 
-    if (!saved_is_dir(attr) || saved_is_ephemeral(attr)) {
-        return ERR_OK;
+    if (saved_is_dir(attr) && !saved_is_ephemeral(attr)) {
+        add_dir(search, attr->ino, xprintf("%s/%s", search->parent, name));
     }
-    if (asprintf(&path, "%s/%s", search->parent, name) < 0) {
-        return ERR_MEMORY;
-    }
-    return add_dir(search, attr->ino, path);
+    return ERR_OK;
 }
 
 static bool was_made(const struct search *search, const char *path)
@@ -133,7 +123,7 @@ bool restore_settings(const struct restore_copy *copy, const char *from, const c
     enum err err = tree_lookup(copy->tree, &at, &everything, &top, /* parent */ NULL);
 
     if (err == ERR_OK && saved_is_dir(&top)) {
-        err = add_dir(&search, top.ino, strdup(""));
+        add_dir(&search, top.ino, xstrdup(""));
     }
     for (size_t i = 0; i < search.dirs.count; i++) {
         if (err == ERR_OK) {

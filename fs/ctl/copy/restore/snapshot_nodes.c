@@ -42,45 +42,44 @@ static bool take_child(void *arg, const uint8_t *name, size_t name_len, uint64_t
         return false;
     }
     page->cookie = cookie;
-    page->err = ARRAY_APPEND(&page->children, child);
-    if (page->err == ERR_OK) {
-        page->err =
-            is_name(name, name_len) ? buffer_append(&page->names, name, name_len) : ERR_CORRUPT;
+    if (!is_name(name, name_len)) {
+        page->err = ERR_CORRUPT;
+        return false;
     }
-    if (page->err == ERR_OK) {
-        page->err = buffer_append(&page->names, "", 1);
-    }
-    return page->err == ERR_OK;
+    ARRAY_APPEND(&page->children, child);
+    buffer_append(&page->names, name, name_len);
+    buffer_append_u8(&page->names, 0);
+    return true;
+}
+
+static void page_done(struct page *page)
+{
+    ARRAY_DONE(&page->children);
+    buffer_done(&page->names);
 }
 
 enum err saved_each_child(struct tree *tree, uint64_t ino, saved_child_fn *each, void *arg)
 {
     const struct tree_identity everything = {.trusted = true};
     const struct tree_address from = {.ino = ino};
-    struct page page = {.cookie = 0};
+    AUTO(page_done) struct page page = {.cookie = 0};
     struct node_attr attr;
-    bool is_end = false;
-    enum err err = ERR_OK;
 
-    while (err == ERR_OK && !is_end) {
+    for (bool is_end = false; !is_end;) {
         page.children.count = 0;
         buffer_clear(&page.names);
-        err =
-            tree_children(tree, &from, &everything, page.cookie, take_child, &page, &attr, &is_end);
-        if (err == ERR_OK) {
-            err = page.err;
-        }
-        for (size_t i = 0; err == ERR_OK && i < page.children.count; i++) {
+        TRY(tree_children(tree, &from, &everything, page.cookie, take_child, &page, &attr,
+                          &is_end));
+        TRY(page.err);
+        for (size_t i = 0; i < page.children.count; i++) {
             const struct child *child = &page.children.items[i];
             const char *name = (const char *)page.names.data + child->name;
             if (ino != ROOT_INO || strcmp(name, "zookeeper") != 0) {
-                err = each(arg, name, &child->attr);
+                TRY(each(arg, name, &child->attr));
             }
         }
     }
-    ARRAY_DONE(&page.children);
-    buffer_done(&page.names);
-    return err;
+    return ERR_OK;
 }
 
 bool saved_is_ephemeral(const struct node_attr *attr)

@@ -74,11 +74,9 @@ static void put(void *context, const void *key, size_t key_len, const void *valu
 
     if (saved->blocks.count == 0 ||
         saved->bytes - saved->blocks.items[saved->blocks.count - 1].at >= BLOCK_BYTES) {
-        if (ARRAY_APPEND(&saved->blocks, block) != ERR_OK ||
-            buffer_append_be32(&saved->keys, (uint32_t)key_len) != ERR_OK ||
-            buffer_append(&saved->keys, key, key_len) != ERR_OK) {
-            saved->err = ERR_MEMORY;
-        }
+        ARRAY_APPEND(&saved->blocks, block);
+        buffer_append_be32(&saved->keys, (uint32_t)key_len);
+        buffer_append(&saved->keys, key, key_len);
     }
     put_be32(head, (uint32_t)key_len);
     put_be32(head + 4, (uint32_t)value_len);
@@ -102,7 +100,7 @@ static const uint8_t *read_window(const struct saved *saved, struct window *wind
         size_t left = (size_t)(saved->bytes - at);
         wanted = wanted < left ? wanted : left;
         buffer_clear(bytes);
-        CHECK(buffer_reserve(bytes, wanted) != NULL);
+        (void)buffer_reserve(bytes, wanted);
         window->at = at;
         while (bytes->len < wanted) {
             ssize_t count = pread(fileno(saved->file), bytes->data + bytes->len,
@@ -176,7 +174,8 @@ static bool get(void *context, const void *key, size_t key_len, struct buffer *o
         omap_compare(row.key, row.key_len, key, key_len) != 0) {
         return false;
     }
-    CHECK(buffer_append(out, row.value, row.value_len) == ERR_OK);
+    CHECK(buffer_has_room(out, row.value_len));
+    buffer_append(out, row.value, row.value_len);
     return true;
 }
 
@@ -223,23 +222,19 @@ static enum err load(struct saved *saved, const char *path, void (*each_mib)(voi
     struct kv kv = {.context = saved, .put = put};
 
     if (fd < 0) {
-        (void)buffer_printf(error, "cannot create a temporary file in %s (TMPDIR): %s", local,
-                            strerror(errno));
+        buffer_printf(error, "cannot create a temporary file in %s (TMPDIR): %s", local,
+                      strerror(errno));
         return ERR_IO;
     }
-    saved->file = fdopen(fd, "w+b");
-    enum err err =
-        saved->file != NULL ? backup_read(path, &kv, each_mib, arg, NULL, error) : ERR_IO;
-    if (err != ERR_OK) {
-        return err;
+    saved->file = memory_or_end(fdopen(fd, "w+b"));
+    TRY(backup_read(path, &kv, each_mib, arg, NULL, error));
+    if (saved->err == ERR_OK && fflush(saved->file) != 0) {
+        saved->err = err_from_errno(errno);
     }
-    err = saved->err == ERR_OK && fflush(saved->file) != 0 ? err_from_errno(errno) : saved->err;
-    if (err != ERR_OK && err != ERR_MEMORY) {
-        (void)buffer_printf(error, "cannot unpack the snapshot in %s (TMPDIR): %s", local,
-                            err_text(err));
-    }
-    if (err != ERR_OK) {
-        return err;
+    if (saved->err != ERR_OK) {
+        buffer_printf(error, "cannot unpack the snapshot in %s (TMPDIR): %s", local,
+                      err_text(saved->err));
+        return saved->err;
     }
     kv = (struct kv){.context = saved,
                      .get = get,
@@ -248,17 +243,17 @@ static enum err load(struct saved *saved, const char *path, void (*each_mib)(voi
                      .remove = remove_nothing,
                      .scan = scan};
     saved->tree = tree_new(&kv);
-    return saved->tree != NULL ? ERR_OK : ERR_MEMORY;
+    return saved->tree != NULL ? ERR_OK : ERR_CORRUPT;
 }
 
 enum err saved_open(const char *path, void (*each_mib)(void *arg), void *arg, struct saved **out,
                     struct buffer *error)
 {
-    *out = calloc(1, sizeof **out);
-    enum err err = *out != NULL ? load(*out, path, each_mib, arg, error) : ERR_MEMORY;
+    *out = xcalloc(1, sizeof **out);
+    enum err err = load(*out, path, each_mib, arg, error);
 
     if (err != ERR_OK && error->len == 0) {
-        (void)buffer_printf(error, "%s: %s", path, err_text(err));
+        buffer_printf(error, "%s: %s", path, err_text(err));
     }
     return err;
 }

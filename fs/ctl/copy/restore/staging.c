@@ -38,16 +38,11 @@ enum err staging_choose(struct ctl *ctl, ProtobufCBinaryData path, uint64_t pare
     Wire__Attr attr;
     uint64_t setting = 0;
     uint64_t quota_of_setting = 0;
-    enum err err = find_quota(ctl, parent, out);
 
-    if (err == ERR_OK) {
-        err = staging_find_setting(ctl, path, &setting);
-    }
-    if (err == ERR_OK && setting != 0) {
-        err = find_quota(ctl, setting, &quota_of_setting);
-    }
-    if (err != ERR_OK) {
-        return err;
+    TRY(find_quota(ctl, parent, out));
+    TRY(staging_find_setting(ctl, path, &setting));
+    if (setting != 0) {
+        TRY(find_quota(ctl, setting, &quota_of_setting));
     }
     if (setting != 0 && quota_of_setting == *out) {
         /* The target falls under the same quota as the directory `setting`. So no directory between the two has a quota
