@@ -23,8 +23,7 @@
 #include "fs/ctl/core/secrets.h"
 #include "fs/ctl/core/subtree.h"
 
-#define READ_TRIES_MAX 20u
-#define NEW_NAME       "new" /* name of the copy in the staging directory */
+#define NEW_NAME "new" /* name of the copy in the staging directory */
 
 #define OPTIONS struct restore_options
 
@@ -120,18 +119,6 @@ static enum err take_counted(void *arg, size_t item, enum err err, const Wire__A
     return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
 }
 
-/* Reads the target. Repeats that if one of its directories disappears meanwhile. */
-static enum err read_target(struct subtree *today)
-{
-    enum err err = ERR_BAD_VERSION;
-
-    for (unsigned tries = 0; err == ERR_BAD_VERSION && tries < READ_TRIES_MAX; tries++) {
-        subtree_done(today);
-        err = subtree_read(today);
-    }
-    return err;
-}
-
 /* Lets each directory of the copy continue the sequence numbers of the directory that it replaces, and each file the
  * versions, so that ZooKeeper clients see an edit. */
 static enum err continue_counters(const struct subtree *today, const char *copy)
@@ -200,7 +187,7 @@ static enum err carry_over(const struct restore *restore, const struct restore_c
     struct ctl *ctl = restore->ctl;
     AUTO(subtree_done) struct subtree today = {.ctl = ctl, .top = (const char *)ctl->path.data};
     Wire__Answer *staging = NULL;
-    enum err err = read_target(&today);
+    enum err err = subtree_read_settled(&today);
 
     if (err == ERR_TOO_BIG || err == ERR_BAD_VERSION) {
         if (copy->has_secrets) {
