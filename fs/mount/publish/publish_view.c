@@ -293,11 +293,10 @@ enum err publish_read(const struct inode *inode, const struct handle *viewer, ui
         return ERR_OK;
     }
     size_t len = (size_t)MIN(size, length - offset);
-    uint8_t *bytes = buffer_reserve(out, len);
-    if (bytes == NULL) {
+    if (!buffer_try_reserve(out, len)) {
         return ERR_MEMORY;
     }
-    read_range(base, layers, offset, bytes, len);
+    read_range(base, layers, offset, out->data, len);
     out->len = len;
     return ERR_OK;
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of fs/mount/publish/patch. Applying a patch to any data must give the same result as the calls that built the patch.
+ *
+ * link: -Wl,--wrap=realloc
  */
 #include "fs/mount/publish/patch.h"
 
@@ -43,6 +45,31 @@ static void expect_bytes(const struct patch *applied, const void *base, size_t b
 
 /* Checks the result of applying the patch. Both arguments are literals. */
 #define expect(base, wanted) expect_bytes(&patch, base, strlen(base), wanted, sizeof(wanted) - 1)
+
+static bool lacks_memory;
+
+void *real_realloc(void *old, size_t bytes) __asm__("__real_realloc");
+void *failing_realloc(void *old, size_t bytes) __asm__("__wrap_realloc");
+
+void *failing_realloc(void *old, size_t bytes)
+{
+    return lacks_memory ? NULL : real_realloc(old, bytes);
+}
+
+TEST_F(a_write_without_memory_fails_and_changes_nothing)
+{
+    static const uint8_t bytes[1000];
+    assert_int_equal(patch_write(&patch, at, 0, "x", 1), ERR_OK);
+    lacks_memory = true;
+    const enum err errors[] = {patch_write(&patch, at, 1, bytes, sizeof bytes),
+                               patch_write(&patch, at, 9, bytes, sizeof bytes),
+                               patch_append(&patch, at, bytes, sizeof bytes)};
+    lacks_memory = false;
+    for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++) {
+        assert_int_equal(errors[i], ERR_MEMORY);
+    }
+    expect("ab", "xb");
+}
 
 TEST_F(an_empty_patch_changes_nothing)
 {
