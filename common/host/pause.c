@@ -71,13 +71,11 @@ enum pause_state pause_state_of(const struct pause *pause, pid_t pid)
 }
 
 /* The first row has the pid 0, because an empty message would look like the end of the connection. */
-static bool make_rows(const struct pause *pause, const struct pause_row *wanted, size_t count,
+static void make_rows(const struct pause *pause, const struct pause_row *wanted, size_t count,
                       struct pause_rows *out)
 {
     count = MIN(count, PAUSE_PROCESSES_MAX);
-    if (ARRAY_GROW(out->items, out->capacity, count + 1) != ERR_OK) {
-        return false;
-    }
+    ARRAY_GROW(out->items, out->capacity, count + 1);
     out->items[out->count++] = (struct pause_row){.pid = 0};
     for (size_t i = 0; i < count; i++) {
         const struct pause_row *last = pause_rows_find(&pause->rows, wanted[i].pid);
@@ -87,15 +85,15 @@ static bool make_rows(const struct pause *pause, const struct pause_row *wanted,
         out->items[out->count++] = row;
     }
     pause_rows_sort(out);
-    return true;
 }
 
 bool pause_ask(struct pause *pause, const struct pause_row *wanted, size_t count)
 {
     struct pause_rows rows = {0};
-    if (pause->is_asking || !make_rows(pause, wanted, count, &rows)) {
+    if (pause->is_asking) {
         return false;
     }
+    make_rows(pause, wanted, count, &rows);
     ARRAY_DONE(&pause->rows);
     pause->rows = rows;
     if (pause->tracer == 0 && count > 0) {
@@ -123,7 +121,11 @@ static bool list_child(void *arg, pid_t child)
     if (child == list->tracer) {
         return false;
     }
-    return list->rows.count == PAUSE_PROCESSES_MAX || ARRAY_APPEND(&list->rows, row) != ERR_OK;
+    if (list->rows.count == PAUSE_PROCESSES_MAX) {
+        return true;
+    }
+    ARRAY_APPEND(&list->rows, row);
+    return false;
 }
 
 static bool list_children(struct family_list *list, pid_t parent)

@@ -66,7 +66,7 @@ void pause_collect(struct pause *pause);
 enum pause_state pause_state_of(const struct pause *pause, pid_t pid);
 
 /* Begins a round, after which exactly these processes are paused. Returns false, and does nothing, if the last round has not
- * been collected or memory runs out. */
+ * been collected. */
 bool pause_ask(struct pause *pause, const struct pause_row *wanted, size_t count);
 
 /* Does all four steps for the descendants of `parent`, which is their taker, and returns their state. The tracer is left out. */

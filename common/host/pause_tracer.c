@@ -210,14 +210,6 @@ static bool is_signalled(const struct pause_rows *rows, struct pause_row *row)
 
 /* ---- calls that are being finished ---- */
 
-/* Without memory the tracer exits, which kills all that it holds. */
-static void require(enum err err)
-{
-    if (err != ERR_OK) {
-        _exit(1);
-    }
-}
-
 static struct rest *find_rest(const struct tracer *tracer, pid_t tid)
 {
     for (size_t i = 0; i < tracer->rests.count; i++) {
@@ -357,7 +349,7 @@ static void resume_thread(struct tracer *tracer, pid_t tid, const siginfo_t *sto
     if (cut == CUT_FOR_GOOD) {
         (void)kill(tid, SIGKILL);
     } else if (cut == CUT_MENDABLE && rest_step(&rest, stop, ends_call(tid, stop))) {
-        require(ARRAY_APPEND(&tracer->rests, rest));
+        ARRAY_APPEND(&tracer->rests, rest);
     } else {
         (void)ptrace(PTRACE_DETACH, tid, NULL, (long)rest_signal_of(stop));
     }
@@ -421,7 +413,7 @@ static void collect_ended(struct tracer *tracer, int signals)
 static bool answer_round(struct tracer *tracer)
 {
     struct pause_rows rows = {0};
-    require(ARRAY_GROW(rows.items, rows.capacity, PAUSE_PROCESSES_MAX + 1));
+    ARRAY_GROW(rows.items, rows.capacity, PAUSE_PROCESSES_MAX + 1);
     ssize_t len = recv(SOCKET_FD, rows.items, rows.capacity * sizeof *rows.items, 0);
     if (len <= 0) {
         ARRAY_DONE(&rows);
@@ -430,7 +422,7 @@ static bool answer_round(struct tracer *tracer)
     rows.count = (size_t)len / sizeof *rows.items;
     for (size_t i = 1; i < tracer->rows.count; i++) {
         if (pause_rows_find(&rows, tracer->rows.items[i].pid) == NULL) {
-            require(ARRAY_APPEND(&tracer->leaving, tracer->rows.items[i].pid));
+            ARRAY_APPEND(&tracer->leaving, tracer->rows.items[i].pid);
         }
     }
     ARRAY_DONE(&tracer->rows);

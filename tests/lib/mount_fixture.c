@@ -484,39 +484,38 @@ void client_status(const struct client *client, struct client_status *out)
 
 /* ---- Instead of inval.c and device.c ---- */
 
-static enum err push(uint64_t nodeid, bool attr_only, const void *name, size_t len)
+static void push(uint64_t nodeid, bool attr_only, const void *name, size_t len)
 {
     assert_true(env.pushed_count < FIXTURE_PUSHED_MAX);
     struct fixture_pushed *pushed = &env.pushed[env.pushed_count++];
     *pushed = (struct fixture_pushed){.nodeid = nodeid, .attr_only = attr_only};
     memcpy(pushed->name, name, len);
-    return ERR_OK;
 }
 
-enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only)
+void inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only)
 {
     (void)inval;
     env.inodes_given++;
-    return push(nodeid, attr_only, "", 0);
+    push(nodeid, attr_only, "", 0);
 }
 
-enum err inval_extend(struct inval *inval, uint64_t nodeid, const struct growth *growth)
+void inval_extend(struct inval *inval, uint64_t nodeid, const struct growth *growth)
 {
     env.growth = *growth;
-    return inval_inode(inval, nodeid, false /* attr_only */);
+    inval_inode(inval, nodeid, false /* attr_only */);
 }
 
 void inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len)
 {
     (void)inval;
-    (void)push(parent_nodeid, false, name, len);
+    push(parent_nodeid, false, name, len);
 }
 
 uint64_t inval_lent_name(struct inval *inval, uint64_t parent_nodeid, const char *name,
                          bool expires)
 {
     (void)inval;
-    (void)push(parent_nodeid, expires, name, strlen(name));
+    push(parent_nodeid, expires, name, strlen(name));
     return env.pushed_count;
 }
 

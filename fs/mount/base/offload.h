@@ -15,7 +15,7 @@
 #define OFFLOAD_MS 1000u
 
 /* Calls run() on a copy of the job, waits, and copies the result back. Returns false, and leaves *job alone, if the job has
- * slept for `sleep_ms`, has exceeded OFFLOAD_MS, or lacks memory. A pause of the whole process counts towards neither
+ * slept for `sleep_ms` or has exceeded OFFLOAD_MS, or if no thread starts. A pause of the whole process counts towards neither
  * limit. Any thread can call this function. */
 bool offload_run(void (*run)(void *job), void *job, size_t job_bytes, unsigned sleep_ms);
 

@@ -53,8 +53,8 @@ struct mount_option {
 
 static enum err refuse_value(const struct setting *setting, const char *expected)
 {
-    (void)buffer_printf(setting->error, "%s must be %s, not '%s'", setting->option->name, expected,
-                        setting->value);
+    buffer_printf(setting->error, "%s must be %s, not '%s'", setting->option->name, expected,
+                  setting->value);
     return ERR_INVALID;
 }
 
@@ -83,8 +83,8 @@ static enum err take_text(const struct setting *setting)
     char **text = setting->field;
 
     free(*text);
-    *text = strdup(setting->value);
-    return *text != NULL ? ERR_OK : ERR_MEMORY;
+    *text = xstrdup(setting->value);
+    return ERR_OK;
 }
 
 static enum err take_seconds(const struct setting *setting)
@@ -168,12 +168,11 @@ static enum err take_kernel_flag(const struct setting *setting)
 static enum err take_kernel_value(const struct setting *setting)
 {
     struct buffer *list = &setting->options->kernel;
-    enum err err = buffer_printf(list, ",%s=", setting->option->name);
-
-    for (const char *at = setting->value; err == ERR_OK && *at != '\0'; at++) {
-        err = buffer_printf(list, *at == ',' || *at == '\\' ? "\\%c" : "%c", *at);
+    buffer_printf(list, ",%s=", setting->option->name);
+    for (const char *at = setting->value; *at != '\0'; at++) {
+        buffer_printf(list, *at == ',' || *at == '\\' ? "\\%c" : "%c", *at);
     }
-    return err;
+    return ERR_OK;
 }
 
 static enum err ignore(const struct setting *setting)
@@ -187,8 +186,8 @@ static enum err refuse(const struct setting *setting)
     if (setting->options->sloppy) {
         return ERR_OK;
     }
-    (void)buffer_printf(setting->error, "mount option '%s' is not supported: %s",
-                        setting->option->name, setting->option->remedy);
+    buffer_printf(setting->error, "mount option '%s' is not supported: %s", setting->option->name,
+                  setting->option->remedy);
     return ERR_INVALID;
 }
 
@@ -196,30 +195,29 @@ static enum err refuse(const struct setting *setting)
 
 static void show_flag(const struct mount_option *option, const void *field, struct buffer *out)
 {
-    (void)buffer_printf(out, "%s", *(const bool *)field ? option->name : option->off);
+    buffer_printf(out, "%s", *(const bool *)field ? option->name : option->off);
 }
 
 static void show_choice(const struct mount_option *option, const void *field, struct buffer *out)
 {
-    (void)buffer_printf(out, "%s=%s", option->name,
-                        *(const bool *)field ? option->on : option->off);
+    buffer_printf(out, "%s=%s", option->name, *(const bool *)field ? option->on : option->off);
 }
 
 static void show_seconds(const struct mount_option *option, const void *field, struct buffer *out)
 {
-    (void)buffer_printf(out, "%s=%u", option->name, *(const uint32_t *)field / 1000u);
+    buffer_printf(out, "%s=%u", option->name, *(const uint32_t *)field / 1000u);
 }
 
 static void show_bytes(const struct mount_option *option, const void *field, struct buffer *out)
 {
-    (void)buffer_printf(out, "%s=%" PRIu64, option->name, *(const uint64_t *)field);
+    buffer_printf(out, "%s=%" PRIu64, option->name, *(const uint64_t *)field);
 }
 
 /* The paths of a host stay on it. */
 static void show_name(const struct mount_option *option, const void *field, struct buffer *out)
 {
     (void)field;
-    (void)buffer_printf(out, "%s", option->name);
+    buffer_printf(out, "%s", option->name);
 }
 
 /* ---- the table ---- */
@@ -405,7 +403,7 @@ enum err option_table_take(const char *word, struct mount_options *out, struct b
         return ERR_OK;
     }
     if (option == NULL) {
-        (void)buffer_printf(error, "unknown mount option '%.*s'", (int)strcspn(word, "="), word);
+        buffer_printf(error, "unknown mount option '%.*s'", (int)strcspn(word, "="), word);
         return ERR_INVALID;
     }
     if (option->given_at != 0) {
@@ -421,7 +419,7 @@ void option_table_show(const struct mount_options *options, const struct mount_o
         const char *field = (const char *)options + option->at;
         if (option->show != NULL &&
             memcmp(field, (const char *)defaults + option->at, option->bytes) != 0) {
-            (void)buffer_printf(out, "%s", out->len != 0 ? "," : "");
+            buffer_printf(out, "%s", out->len != 0 ? "," : "");
             option->show(option, field, out);
         }
     }
@@ -431,7 +429,7 @@ void option_table_help(struct buffer *out)
 {
     for (const struct mount_option *option = table; option < table + OPTION_COUNT; option++) {
         if (option->help != NULL) {
-            (void)buffer_printf(out, "%s", option->help);
+            buffer_printf(out, "%s", option->help);
         }
     }
 }

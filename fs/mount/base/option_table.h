@@ -9,7 +9,7 @@
 /* Gives each option its default. `out` must be zeroed, and owns no memory afterwards. */
 void option_table_preset(struct mount_options *out);
 
-/* Applies one option, which is NAME or NAME=VALUE. Fails with ERR_INVALID and a message in `error`, or with ERR_MEMORY. */
+/* Applies one option, which is NAME or NAME=VALUE. Fails with ERR_INVALID and a message in `error`. */
 enum err option_table_take(const char *word, struct mount_options *out, struct buffer *error);
 
 /* Appends the options that change what programs get, and in which `options` differs from `defaults`, with commas between. */

@@ -48,19 +48,19 @@ bool probe_has_openat2(void)
 
 static enum err refuse(const char *missing, struct buffer *error)
 {
-    (void)buffer_printf(error,
-                        "this kernel lacks %s. A mount needs Linux 5.4 or RHEL 8; "
-                        "'quorumctl watch' keeps a directory up to date without a mount",
-                        missing);
+    buffer_printf(error,
+                  "this kernel lacks %s. A mount needs Linux 5.4 or RHEL 8; "
+                  "'quorumctl watch' keeps a directory up to date without a mount",
+                  missing);
     return ERR_INVALID;
 }
 
 static enum err refuse_without_proc(const char *missing, struct buffer *error)
 {
-    (void)buffer_printf(error,
-                        "this kernel lacks %s, so a mount needs a /proc of its own pid namespace. "
-                        "Mount one, or use 'quorumctl watch', which needs no mount",
-                        missing);
+    buffer_printf(error,
+                  "this kernel lacks %s, so a mount needs a /proc of its own pid namespace. "
+                  "Mount one, or use 'quorumctl watch', which needs no mount",
+                  missing);
     return ERR_INVALID;
 }
 

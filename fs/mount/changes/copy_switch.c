@@ -64,7 +64,7 @@ static void before_change(void *arg, const struct copy_node *node)
 {
     struct changing *changing = arg;
     if (hand_over(changing->mount, node) != NULL && !digest_is_border(&node->attr)) {
-        CHECK(ARRAY_APPEND(&changing->inos, node->ino) == ERR_OK);
+        ARRAY_APPEND(&changing->inos, node->ino);
     }
 }
 
@@ -109,7 +109,7 @@ static struct pinned_inodes pin_inodes(struct mount *mount)
 {
     struct pinned_inodes pinned = {0};
     for (struct inode *inode = mount->inodes; inode != NULL; inode = inode->hh.next) {
-        CHECK(ARRAY_APPEND(&pinned, inode) == ERR_OK);
+        ARRAY_APPEND(&pinned, inode);
         inode_ref(inode);
     }
     return pinned;

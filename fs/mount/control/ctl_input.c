@@ -54,10 +54,7 @@ enum err ctl_input_add(struct ctl_input *input, const char *bytes, size_t len,
     if (newline == NULL && input->held + len > CTL_LINE_BYTES_MAX) {
         return ERR_TOO_BIG;
     }
-    enum err err = buffer_append(&input->text, bytes, len);
-    if (err != ERR_OK) {
-        return err;
-    }
+    buffer_append(&input->text, bytes, len);
     input->is_torn = false;
     if (is_whole) {
         input->end = len;

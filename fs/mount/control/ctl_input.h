@@ -36,7 +36,7 @@ struct ctl_input {
     bool is_torn;     /* the next write continues a line whose beginning was dropped */
 };
 
-/* Takes a write; `len` is not 0. Fails with ERR_TOO_BIG or ERR_MEMORY. Also fails, and sets *out_reason, if the write
+/* Takes a write; `len` is not 0. Fails with ERR_TOO_BIG. Also fails, and sets *out_reason, if the write
  * continues a line that was dropped. Call ctl_input_fail after any error. */
 enum err ctl_input_add(struct ctl_input *input, const char *bytes, size_t len,
                        const char **out_reason);

@@ -231,15 +231,11 @@ static enum err place(struct buffer *path, bool is_created, const char *root, si
     if (path->len > PATH_BYTES_MAX - root_len) {
         return ERR_NAME_TOO_LONG;
     }
-    enum err err = buffer_append(&placed, root, root_len);
+    buffer_append(&placed, root, root_len);
     /* Append `path` to `root`. If `path` is just "/", append it only for `create`, which puts the new node inside
      * `root`. */
-    if (err == ERR_OK && (path->len > 1 || is_created)) {
-        err = buffer_append(&placed, path->data, path->len);
-    }
-    if (err != ERR_OK) {
-        buffer_done(&placed);
-        return err;
+    if (path->len > 1 || is_created) {
+        buffer_append(&placed, path->data, path->len);
     }
     buffer_done(path);
     *path = placed;

@@ -58,12 +58,12 @@ struct ctl_line {
 
 /* Parses a line without its newline. A line that is accepted cannot change anything outside the mount's root. The
  * caller must release *out even after an error. Fails with ERR_INVALID, ERR_EXISTS (for the root), ERR_BAD_NAME or
- * ERR_NAME_TOO_LONG, and then sets *out_reason to a static explanation. May also fail with ERR_MEMORY. */
+ * ERR_NAME_TOO_LONG, and then sets *out_reason to a static explanation. */
 enum err ctl_line_parse(const char *text, size_t len, struct ctl_line *out,
                         const char **out_reason);
 
 /* Prefixes the line's paths with `root`. `root` is the current path of the mount's root in the tree and has at most
- * PATH_BYTES_MAX bytes. Fails with ERR_NAME_TOO_LONG or ERR_MEMORY. */
+ * PATH_BYTES_MAX bytes. Fails with ERR_NAME_TOO_LONG. */
 enum err ctl_line_place(struct ctl_line *line, const char *root, size_t root_len);
 void ctl_line_done(struct ctl_line *line);
 

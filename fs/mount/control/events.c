@@ -124,8 +124,8 @@ static enum err follow_root(struct stream *stream, const Wire__Change *change)
     const ProtobufCBinaryData *to = leaves ? &change->to_path : &change->path;
     struct buffer root = {0};
 
-    (void)buffer_append(&root, to->data, to->len);
-    (void)buffer_printf(&root, "%s", (const char *)stream->root.data + from->len);
+    buffer_append(&root, to->data, to->len);
+    buffer_printf(&root, "%s", (const char *)stream->root.data + from->len);
     enum err err = root.err;
     if (err != ERR_OK) {
         buffer_done(&root);
@@ -155,7 +155,7 @@ static bool take_change(struct stream *stream, const Wire__Change *change)
          * root's path, so the path is already correct. */
         return true;
     }
-    stream->err = watch_text_change(change, (const char *)stream->root.data, &stream->text);
+    watch_text_change(change, (const char *)stream->root.data, &stream->text);
     if (leaves && change->kind == WIRE__EVENT_KIND__EVENT_REMOVED) {
         stop(stream, ERR_STALE);
     }
@@ -177,7 +177,7 @@ static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
 static void on_gap(void *arg, uint64_t from, uint64_t to)
 {
     struct stream *stream = arg;
-    stream->err = watch_text_gap(from, to, &stream->text);
+    watch_text_gap(from, to, &stream->text);
     wake(stream);
 }
 
@@ -220,10 +220,8 @@ static void stream_free(struct stream *stream)
 static void begin_at_root(struct stream *stream, const Wire__Answer *statfs)
 {
     const ProtobufCBinaryData root = mount_root_path(stream->mount, statfs);
-    stream->err = buffer_printf(&stream->root, "%.*s", (int)root.len, (const char *)root.data);
-    if (stream->err == ERR_OK) {
-        stream->err = begin(stream, stream->since, 0);
-    }
+    buffer_printf(&stream->root, "%.*s", (int)root.len, (const char *)root.data);
+    stream->err = begin(stream, stream->since, 0);
 }
 
 static void root_answered(void *arg, enum err err, const Wire__Answer *answer)
@@ -275,11 +273,7 @@ static void stream_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
     }
     struct mount *mount = task_mount(req);
     uint64_t number = own_number(nodeid);
-    struct stream *stream = calloc(1, sizeof *stream);
-    if (stream == NULL) {
-        (void)fuse_reply_err(req, ENOMEM);
-        return;
-    }
+    struct stream *stream = xcalloc(1, sizeof *stream);
     stream->mount = mount;
     stream->since = number == 0 ? mount_status(mount).zxid_seen : number - 1;
     DL_APPEND(mount->own->streams, stream);
@@ -312,12 +306,10 @@ static void stream_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t of
         return;
     }
     struct task *task = task_new(req, NULL, sizeof *task);
-    if (task != NULL) {
-        task->fi = *fi;
-        stream->reader_size = size;
-        task->ended = reader_ended;
-        stream->reader = task;
-    }
+    task->fi = *fi;
+    stream->reader_size = size;
+    task->ended = reader_ended;
+    stream->reader = task;
 }
 
 static void stream_write(fuse_req_t req, fuse_ino_t nodeid, const char *text, size_t len,

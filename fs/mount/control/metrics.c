@@ -13,18 +13,18 @@
 #include "fs/mount/locks/lease.h"
 
 /* Writes the label `mountpoint="/mnt/q"` as a C string. */
-static enum err put_label(const struct mount *mount, struct buffer *out)
+static void put_label(const struct mount *mount, struct buffer *out)
 {
-    enum err err = buffer_printf(out, "mountpoint=\"");
+    buffer_printf(out, "mountpoint=\"");
 
-    for (const char *at = mount->options->mountpoint; *at != '\0' && err == ERR_OK; at++) {
+    for (const char *at = mount->options->mountpoint; *at != '\0'; at++) {
         bool is_escaped = *at == '\n' || *at == '\\' || *at == '"';
-        err = buffer_printf(out, "%s%c", is_escaped ? "\\" : "", *at == '\n' ? 'n' : *at);
+        buffer_printf(out, "%s%c", is_escaped ? "\\" : "", *at == '\n' ? 'n' : *at);
     }
-    return err == ERR_OK ? buffer_printf(out, "\"") : err;
+    buffer_printf(out, "\"");
 }
 
-static enum err put_numbers(const struct mount *mount, const char *label, struct buffer *out)
+static void put_numbers(const struct mount *mount, const char *label, struct buffer *out)
 {
     struct client_status status = mount_status(mount);
     uint64_t stale_ms =
@@ -70,76 +70,60 @@ static enum err put_numbers(const struct mount *mount, const char *label, struct
         {"mount_mirror_age_seconds", "gauge", "time by which the mirror's file is behind the tree",
          mount->mirror_status.age_ms / 1000},
     };
-    enum err err = ERR_OK;
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0] && err == ERR_OK; i++) {
-        err = prometheus_head(out, rows[i].name, rows[i].type, rows[i].help);
-        if (err == ERR_OK) {
-            err = prometheus_value(out, rows[i].name, label, rows[i].value);
-        }
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        prometheus_head(out, rows[i].name, rows[i].type, rows[i].help);
+        prometheus_value(out, rows[i].name, label, rows[i].value);
     }
-    return err;
 }
 
-static enum err put_options(const struct mount *mount, const char *label, struct buffer *out)
+static void put_options(const struct mount *mount, const char *label, struct buffer *out)
 {
     struct buffer labels = {0};
-    enum err err = buffer_printf(&labels, "%s,options=\"%s\"", label, mount->options->shown);
-    if (err == ERR_OK) {
-        err = prometheus_head(out, "mount_info", "gauge",
-                              "1; the label has the options that differ from the defaults");
-    }
-    if (err == ERR_OK) {
-        err = prometheus_value(out, "mount_info", (const char *)labels.data, 1);
-    }
+    buffer_printf(&labels, "%s,options=\"%s\"", label, mount->options->shown);
+    prometheus_head(out, "mount_info", "gauge",
+                    "1; the label has the options that differ from the defaults");
+    prometheus_value(out, "mount_info", (const char *)labels.data, 1);
     buffer_done(&labels);
-    return err;
 }
 
 /* Writes one value for each kind of request seen so far. */
-static enum err put_kinds(const struct mount *mount, const char *label, bool is_time,
-                          struct buffer *out)
+static void put_kinds(const struct mount *mount, const char *label, bool is_time,
+                      struct buffer *out)
 {
     const char *name = is_time ? "mount_request_seconds" : "mount_cache_hits_total";
-    enum err err = is_time ? prometheus_head(out, name, "histogram",
-                                             "time from a request of the kernel to its answer")
-                           : prometheus_head(out, name, "counter",
-                                             "requests of the kernel answered from memory");
-    for (uint32_t kind = 0; kind < LATENCY_KINDS && err == ERR_OK; kind++) {
+    if (is_time) {
+        prometheus_head(out, name, "histogram", "time from a request of the kernel to its answer");
+    } else {
+        prometheus_head(out, name, "counter", "requests of the kernel answered from memory");
+    }
+    for (uint32_t kind = 0; kind < LATENCY_KINDS; kind++) {
         const struct latency_kind *latency = latency_of(device_latency(mount->device), kind);
         struct buffer labels = {0};
         if (latency == NULL) {
             continue;
         }
-        err = buffer_printf(&labels, "%s,operation=\"%s\"", label, latency_name(kind));
+        buffer_printf(&labels, "%s,operation=\"%s\"", label, latency_name(kind));
         const char *text = (const char *)labels.data;
-        if (err == ERR_OK) {
-            err = is_time ? prometheus_histogram(out, name, text, &latency->time)
-                          : prometheus_value(out, name, text, latency->from_memory);
+        if (is_time) {
+            prometheus_histogram(out, name, text, &latency->time);
+        } else {
+            prometheus_value(out, name, text, latency->from_memory);
         }
         buffer_done(&labels);
     }
-    return err;
 }
 
 void metrics_text(struct task *task)
 {
     struct buffer text = {0};
     struct buffer label = {0};
-    enum err err = put_label(task->mount, &label);
+    put_label(task->mount, &label);
     const char *mountpoint = (const char *)label.data;
 
-    if (err == ERR_OK) {
-        err = put_numbers(task->mount, mountpoint, &text);
-    }
-    if (err == ERR_OK) {
-        err = put_options(task->mount, mountpoint, &text);
-    }
-    if (err == ERR_OK) {
-        err = put_kinds(task->mount, mountpoint, /* is_time */ true, &text);
-    }
-    if (err == ERR_OK) {
-        err = put_kinds(task->mount, mountpoint, /* is_time */ false, &text);
-    }
+    put_numbers(task->mount, mountpoint, &text);
+    put_options(task->mount, mountpoint, &text);
+    put_kinds(task->mount, mountpoint, /* is_time */ true, &text);
+    put_kinds(task->mount, mountpoint, /* is_time */ false, &text);
     buffer_done(&label);
-    own_reply_text(task, &text, err);
+    own_reply_text(task, &text, ERR_OK);
 }

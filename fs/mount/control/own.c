@@ -151,12 +151,12 @@ static void own_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t of
 
 void own_reply_text(struct task *task, struct buffer *text, enum err err)
 {
-    struct buffer *copy = err == ERR_OK ? malloc(sizeof *copy) : NULL;
-    if (copy == NULL) {
+    if (err != ERR_OK) {
         buffer_done(text);
-        task_fail(task, err != ERR_OK ? err : ERR_MEMORY);
+        task_fail(task, err);
         return;
     }
+    struct buffer *copy = xmalloc(sizeof *copy);
     *copy = *text;
     task->fi.fh = (uint64_t)(uintptr_t)copy;
     task->fi.direct_io = 1;
@@ -175,10 +175,8 @@ static void text_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *
         return;
     }
     struct task *task = task_new(req, NULL, sizeof *task);
-    if (task != NULL) {
-        task->fi = *fi;
-        file_of(nodeid)->text(task);
-    }
+    task->fi = *fi;
+    file_of(nodeid)->text(task);
 }
 
 static void text_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,

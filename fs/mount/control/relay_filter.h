@@ -16,6 +16,6 @@ struct relay_outputs {
 };
 
 /* Appends the message for the replica, or the refusal of a read.
- * Fails with ERR_MALFORMED for a message that quorumctl never sends to a relay, with ERR_TOO_BIG, or with ERR_MEMORY. */
+ * Fails with ERR_MALFORMED for a message that quorumctl never sends to a relay, or with ERR_TOO_BIG. */
 enum err relay_filter(const struct relay_scope *scope, const Wire__ToReplica *message,
                       const struct relay_outputs *out);

@@ -109,10 +109,10 @@ static bool may_name_address(const Wire__HealthReason *reason)
 static void put_reason(const Wire__HealthReason *reason, struct buffer *out)
 {
     if (may_name_address(reason)) {
-        (void)buffer_printf(out, "member %" PRIu64 " is ", reason->member);
-        (void)buffer_append(out, reason->kind.data, reason->kind.len);
+        buffer_printf(out, "member %" PRIu64 " is ", reason->member);
+        buffer_append(out, reason->kind.data, reason->kind.len);
     } else {
-        (void)buffer_append(out, reason->text.data, reason->text.len);
+        buffer_append(out, reason->text.data, reason->text.len);
     }
 }
 
@@ -127,15 +127,15 @@ static enum err redact_health(Wire__Health *health, ProtobufCBinaryData refusal,
         health->members[i]->address = wire_text("-");
     }
     for (size_t i = 0; i < health->state.len; i++) {
-        (void)buffer_append_u8(summary, health->state.data[i] == '_' ? ' ' : health->state.data[i]);
+        buffer_append_u8(summary, health->state.data[i] == '_' ? ' ' : health->state.data[i]);
     }
     if (refusal.len != 0) {
-        (void)buffer_printf(summary, ": %.*s", (int)refusal.len, (const char *)refusal.data);
+        buffer_printf(summary, ": %.*s", (int)refusal.len, (const char *)refusal.data);
         separator = "; ";
     }
     size_t at = summary->len;
     for (size_t i = 0; i < health->n_reasons; i++) {
-        (void)buffer_printf(summary, "%s", separator);
+        buffer_printf(summary, "%s", separator);
         size_t begin = summary->len;
         put_reason(health->reasons[i], summary);
         health->reasons[i]->text.len = summary->len - begin;

@@ -8,7 +8,6 @@
 #include "common/base/buffer.h"
 #include "fs/mount/control/relay_scope.h"
 
-/* Appends the frame of a replica's message for the caller. Afterwards `message` can only be freed. Fails with ERR_TOO_BIG or
- * ERR_MEMORY. */
+/* Appends the frame of a replica's message for the caller. Afterwards `message` can only be freed. Fails with ERR_TOO_BIG. */
 enum err relay_redact(const struct relay_scope *scope, Wire__ToClient *message,
                       struct buffer *to_caller);

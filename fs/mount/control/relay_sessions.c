@@ -37,9 +37,7 @@ enum err relay_sessions_take(struct relay_session **list, uint32_t uid,
         if (count >= RELAYS_MAX || of_user >= RELAYS_USER_MAX) {
             return ERR_LIMIT;
         }
-        if ((session = calloc(1, sizeof *session)) == NULL) {
-            return ERR_MEMORY;
-        }
+        session = xcalloc(1, sizeof *session);
         session->uid = uid;
         session->timeout_ms = SESSION_TIMEOUT_MS_DEFAULT;
         DL_APPEND(*list, session);

@@ -16,8 +16,7 @@
 struct relay_session;
 
 /* Counts the session that a user asks for, and sets *out to a reference. A session that is counted already needs no
- * room. Fails with ERR_LIMIT if the user has RELAYS_USER_MAX sessions or all users have RELAYS_MAX, or with
- * ERR_MEMORY. */
+ * room. Fails with ERR_LIMIT if the user has RELAYS_USER_MAX sessions or all users have RELAYS_MAX. */
 enum err relay_sessions_take(struct relay_session **list, uint32_t uid,
                              const Wire__OpenSession *open, uint64_t now_ms,
                              struct relay_session **out);

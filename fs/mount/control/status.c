@@ -54,18 +54,18 @@ uint64_t status_unpublished(const struct mount *mount)
     return count;
 }
 
-static enum err put_mirror(const struct mirror_status *mirror, struct buffer *out)
+static void put_mirror(const struct mirror_status *mirror, struct buffer *out)
 {
     const char *error = mirror->reason != NULL    ? mirror->reason
                         : mirror->save_errno != 0 ? strerror(mirror->save_errno)
                                                   : "-";
-    return buffer_printf(
-        out,
-        "mirror %s\nmirror_nodes %" PRIu64 "\nmirror_bytes %" PRIu64 "\nmirror_zxid %" PRIu64
-        "\nmirror_saved_zxid %" PRIu64 "\nmirror_error %s\nmirror_health %s\nmirror_age_ms %" PRIu64
-        "\nmirror_left_out %" PRIu64 "\n",
-        mirror->state, mirror->nodes, mirror->bytes, mirror->zxid, mirror->saved_zxid, error,
-        wire_mirror_health(mirror->health), mirror->age_ms, mirror->left_out);
+    buffer_printf(out,
+                  "mirror %s\nmirror_nodes %" PRIu64 "\nmirror_bytes %" PRIu64
+                  "\nmirror_zxid %" PRIu64 "\nmirror_saved_zxid %" PRIu64
+                  "\nmirror_error %s\nmirror_health %s\nmirror_age_ms %" PRIu64
+                  "\nmirror_left_out %" PRIu64 "\n",
+                  mirror->state, mirror->nodes, mirror->bytes, mirror->zxid, mirror->saved_zxid,
+                  error, wire_mirror_health(mirror->health), mirror->age_ms, mirror->left_out);
 }
 
 void status_text(struct task *task)
@@ -111,25 +111,24 @@ void status_text(struct task *task)
         {"stopped_jobs", claims_stopped_jobs(mount)},
     };
     struct buffer text = {0};
-    (void)buffer_printf(&text, "state %s\nserver %s\n", state_of(mount, &status),
-                        status.server[0] != '\0' ? status.server : "-");
+    buffer_printf(&text, "state %s\nserver %s\n", state_of(mount, &status),
+                  status.server[0] != '\0' ? status.server : "-");
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
-        (void)buffer_printf(&text, "%s %" PRIu64 "\n", numbers[i].name, numbers[i].value);
+        buffer_printf(&text, "%s %" PRIu64 "\n", numbers[i].name, numbers[i].value);
     }
-    (void)buffer_printf(&text, "lineage %016" PRIx64 "%016" PRIx64 "\nroster %s\n",
-                        get_be64(status.lineage), get_be64(status.lineage + 8), status.roster);
+    buffer_printf(&text, "lineage %016" PRIx64 "%016" PRIx64 "\nroster %s\n",
+                  get_be64(status.lineage), get_be64(status.lineage + 8), status.roster);
     const char *reason = mount->name_cache->off_reason;
-    (void)buffer_printf(&text, "name_cache_off %s\n", reason != NULL ? reason : "-");
-    (void)buffer_printf(&text, "options %s\nsource ", mount->options->shown);
-    (void)text_escape(&text, mount->options->source, strlen(mount->options->source),
-                      /* blanks_too */ false);
-    (void)buffer_printf(&text, "\nkey_fingerprint %s\n",
-                        status.key != NULL ? key_file_fingerprint(status.key->secret).text : "-");
-    enum err err = text.err;
-    if (err == ERR_OK && mount->mirror != NULL) {
-        err = put_mirror(&mount->mirror_status, &text);
+    buffer_printf(&text, "name_cache_off %s\n", reason != NULL ? reason : "-");
+    buffer_printf(&text, "options %s\nsource ", mount->options->shown);
+    text_escape(&text, mount->options->source, strlen(mount->options->source),
+                /* blanks_too */ false);
+    buffer_printf(&text, "\nkey_fingerprint %s\n",
+                  status.key != NULL ? key_file_fingerprint(status.key->secret).text : "-");
+    if (mount->mirror != NULL) {
+        put_mirror(&mount->mirror_status, &text);
     }
-    own_reply_text(task, &text, err);
+    own_reply_text(task, &text, ERR_OK);
 }
 
 /* ---- members ---- */
@@ -139,9 +138,9 @@ static void members_answered(struct task *task, enum err err, const Wire__Answer
     struct buffer text = {0};
     for (size_t i = 0; err == ERR_OK && i < answer->n_members; i++) {
         const Wire__Member *member = answer->members[i];
-        err = buffer_printf(&text, "%" PRIu64 " %.*s %s %s\n", member->id, (int)member->address.len,
-                            (const char *)member->address.data, member->voter ? "voter" : "learner",
-                            member->connected ? "connected" : "-");
+        buffer_printf(&text, "%" PRIu64 " %.*s %s %s\n", member->id, (int)member->address.len,
+                      (const char *)member->address.data, member->voter ? "voter" : "learner",
+                      member->connected ? "connected" : "-");
     }
     own_reply_text(task, &text, err);
 }

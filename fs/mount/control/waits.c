@@ -65,18 +65,13 @@ static bool may_see(const struct list *list, uid_t uid)
 static struct row *row_new(struct list *list, const struct buffer *key, const struct wait *wait)
 {
     size_t bytes = list->bytes + NUMBERS_BYTES + key->len;
-    struct row *row = bytes <= ROWS_BYTES ? malloc(sizeof *row + key->len + 1) : NULL;
-
-    if (row == NULL) {
+    if (bytes > ROWS_BYTES) {
         return NULL;
     }
+    struct row *row = xmalloc(sizeof *row + key->len + 1);
     *row = (struct row){.waited_ms = wait->waited_ms, .pid = wait->pid};
     memcpy(row->key, key->data, key->len + 1);
     HASH_ADD_KEYPTR(hh, list->rows, row->key, key->len, row);
-    if (row->hh.tbl == NULL) {
-        free(row);
-        return NULL;
-    }
     list->bytes = bytes;
     return row;
 }
@@ -88,13 +83,12 @@ static void add(struct list *list, const struct wait *wait)
     struct row *row = NULL;
 
     process_name(wait->pid, program, sizeof program);
-    (void)buffer_printf(&key, "%u %s %s", wait->uid, wait->call, program[0] == '\0' ? "-" : "");
-    (void)text_escape(&key, program, strlen(program), /* blanks_too */ true);
-    if (buffer_printf(&key, " %s", wait->path) == ERR_OK) {
-        HASH_FIND(hh, list->rows, key.data, key.len, row);
-        if (row == NULL) {
-            row = row_new(list, &key, wait);
-        }
+    buffer_printf(&key, "%u %s %s", wait->uid, wait->call, program[0] == '\0' ? "-" : "");
+    text_escape(&key, program, strlen(program), /* blanks_too */ true);
+    buffer_printf(&key, " %s", wait->path);
+    HASH_FIND(hh, list->rows, key.data, key.len, row);
+    if (row == NULL) {
+        row = row_new(list, &key, wait);
     }
     if (row != NULL) {
         row->count++;
@@ -145,14 +139,14 @@ static void put_path(struct mount *mount, const struct latency_request *request,
     struct buffer path = {0};
 
     if (inode_is_own(request->nodeid)) {
-        (void)buffer_printf(&path, "%s/" OWN_NAME, mount->options->mountpoint);
+        buffer_printf(&path, "%s/" OWN_NAME, mount->options->mountpoint);
     } else {
-        (void)inode_path(mount, inode_of_nodeid(mount, request->nodeid, &face), &path);
+        inode_path(mount, inode_of_nodeid(mount, request->nodeid, &face), &path);
     }
     if (request->name != NULL) {
-        (void)buffer_printf(&path, "/%s", request->name);
+        buffer_printf(&path, "/%s", request->name);
     }
-    (void)text_escape(out, path.data, path.len, /* blanks_too */ true);
+    text_escape(out, path.data, path.len, /* blanks_too */ true);
     buffer_done(&path);
 }
 
@@ -170,13 +164,12 @@ static void add_calls(struct list *list, struct mount *mount)
         }
         struct buffer path = {0};
         put_path(mount, request, &path);
+        buffer_append_u8(&path, '\0');
         add(list, &(struct wait){.pid = request->tid,
                                  .uid = request->uid,
                                  .call = call_of(request),
                                  .waited_ms = waited_ms,
-                                 .path = buffer_printf(&path, "%s", "") == ERR_OK
-                                             ? (const char *)path.data
-                                             : "..."});
+                                 .path = (const char *)path.data});
         buffer_done(&path);
     }
 }
@@ -190,8 +183,8 @@ static void put_rows(struct list *list, struct buffer *out)
     while (row != NULL) {
         struct row *next = row->hh.next;
         pid_t tgid = process_tgid(row->pid);
-        (void)buffer_printf(out, "wait %" PRIu64 " %" PRIu64 " %d %s\n", row->count,
-                            row->waited_ms / 1000, (int)(tgid != 0 ? tgid : row->pid), row->key);
+        buffer_printf(out, "wait %" PRIu64 " %" PRIu64 " %d %s\n", row->count,
+                      row->waited_ms / 1000, (int)(tgid != 0 ? tgid : row->pid), row->key);
         free(row);
         row = next;
     }
@@ -211,12 +204,11 @@ void waits_reply(fuse_req_t req, size_t size)
     }
     add_paused_jobs(&list, mount);
     add_calls(&list, mount);
-    (void)buffer_printf(&text, "state %s\nlost_write_s %" PRId64 "\n", status_state(mount),
-                        mount->handover->head->lost_close_ns / 1000000000);
+    buffer_printf(&text, "state %s\nlost_write_s %" PRId64 "\n", status_state(mount),
+                  mount->handover->head->lost_close_ns / 1000000000);
     put_rows(&list, &text);
-    if (buffer_printf(&text, "more %" PRIu64 "\n", list.more) != ERR_OK) {
-        (void)fuse_reply_err(req, ENOMEM);
-    } else if (text.len > size) {
+    buffer_printf(&text, "more %" PRIu64 "\n", list.more);
+    if (text.len > size) {
         (void)fuse_reply_err(req, ERANGE);
     } else {
         (void)fuse_reply_buf(req, (const char *)text.data, text.len);

@@ -56,27 +56,18 @@ static struct pending *pending_find(const struct injection *injection, uint64_t 
     return pending;
 }
 
-/* Returns false if memory runs out. */
-static bool pending_add(struct injection *injection, uint64_t parent, const char *name)
+static void pending_add(struct injection *injection, uint64_t parent, const char *name)
 {
     if (parent == INJECT_NOWHERE) {
-        return true;
+        return;
     }
     struct pending *pending = pending_find(injection, parent, name, strlen(name));
     if (pending == NULL) {
-        pending = calloc(1, sizeof *pending);
-        if (pending == NULL) {
-            return false;
-        }
+        pending = xcalloc(1, sizeof *pending);
         key_set(&pending->key, parent, name, strlen(name));
         HASH_ADD(hh, injection->pending, key, sizeof pending->key, pending);
-        if (pending->hh.tbl == NULL) {
-            free(pending);
-            return false;
-        }
     }
     pending->count++;
-    return true;
 }
 
 static void pending_remove(struct injection *injection, uint64_t parent, const char *name)
@@ -120,16 +111,15 @@ static void log_lost(const struct injection *injection, const struct inject_name
                      const struct inode *node, const char *reason)
 {
     const struct inode *dir = inode_find(injection->mount, name->parent);
-    struct buffer path = {0};
-    struct buffer word = {0};
-    if (inode_path(injection->mount, dir != NULL ? dir : node, &path) == ERR_OK &&
-        (dir == NULL || buffer_printf(&path, "/%s", name->name) == ERR_OK) &&
-        text_escape(&word, path.data, path.len, true /* blanks_too */) == ERR_OK) {
-        log_warn("replay", "event_lost", "path=%.*s reason=%s", (int)word.len,
-                 (const char *)word.data, reason);
+    AUTO(buffer_done) struct buffer path = {0};
+    AUTO(buffer_done) struct buffer word = {0};
+    inode_path(injection->mount, dir != NULL ? dir : node, &path);
+    if (dir != NULL) {
+        buffer_printf(&path, "/%s", name->name);
     }
-    buffer_done(&path);
-    buffer_done(&word);
+    text_escape(&word, path.data, path.len, true /* blanks_too */);
+    log_warn("replay", "event_lost", "path=%.*s reason=%s", (int)word.len, (const char *)word.data,
+             reason);
 }
 
 bool inject_note_lost(struct injection *injection, struct inode *inode, uint64_t zxid)
@@ -139,18 +129,11 @@ bool inject_note_lost(struct injection *injection, struct inode *inode, uint64_t
     if (lost != NULL) {
         return false;
     }
-    lost = calloc(1, sizeof *lost);
-    if (lost == NULL) {
-        return true;
-    }
+    lost = xcalloc(1, sizeof *lost);
     lost->node = inode;
     lost->zxid = zxid;
     HASH_ADD_PTR(injection->lost, node, lost);
-    if (lost->hh.tbl == NULL) {
-        free(lost);
-    } else {
-        inode_ref(inode);
-    }
+    inode_ref(inode);
     return true;
 }
 
@@ -369,18 +352,16 @@ void inject_answered(struct injection *injection, struct inject_op *op, struct i
 void inject_queue(struct injection *injection, struct inject_op *op)
 {
     op->position = injection->position;
-    bool has_room = injection->stats.waiting < INJECT_QUEUE_MAX;
-    bool noted = has_room && (!inject_changes_names(op->what.kind) ||
-                              pending_add(injection, op->at.parent, op->at.name));
-    if (noted && inject_has_two_places(op->what.kind) &&
-        !pending_add(injection, op->to.parent, op->to.name)) {
-        pending_remove(injection, op->at.parent, op->at.name);
-        noted = false;
-    }
-    if (!noted) {
-        note_lost(injection, op, has_room ? "no_memory" : "too_many");
+    if (injection->stats.waiting >= INJECT_QUEUE_MAX) {
+        note_lost(injection, op, "too_many");
         inject_op_free(injection, op);
         return;
+    }
+    if (inject_changes_names(op->what.kind)) {
+        pending_add(injection, op->at.parent, op->at.name);
+    }
+    if (inject_has_two_places(op->what.kind)) {
+        pending_add(injection, op->to.parent, op->to.name);
     }
     op->ticket = inval_inodes_queued(injection->mount->inval);
     injection->stats.waiting++;

@@ -76,8 +76,8 @@ static inline bool inject_is_outdated_rescan(const struct inject_op *op)
     return op->is_rescan && op->what.kind == INJECT_RMDIR && !op->node->gone;
 }
 
-/* Starts injection. Takes ownership of the control descriptor from injector_start. Fails with ERR_MEMORY. */
-enum err inject_open(struct mount *mount, int control);
+/* Starts injection. Takes ownership of the control descriptor from injector_start. */
+void inject_open(struct mount *mount, int control);
 
 /* Reports that the mount exists with this device number, so workers may start. After a takeover, the mount is
  * interrupted at the position of the previous process. */

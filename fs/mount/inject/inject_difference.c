@@ -157,12 +157,11 @@ NAMED_ARRAY(name_list, const struct copy_name *);
 static void add_children(struct name_list *names, const struct copy_node *dir)
 {
     for (size_t i = 0; i < copy_child_count(dir); i++) {
-        (void)ARRAY_APPEND(names, dir->children.items[i]);
+        ARRAY_APPEND(names, dir->children.items[i]);
     }
 }
 
-/* Lists all names of a copy, each after that of its directory. Without memory the list is
- * incomplete; watchers are told to rescan in any case. */
+/* Lists all names of a copy, each after that of its directory. */
 static struct name_list list_names(const struct copy *copy)
 {
     struct name_list names = {0};

@@ -328,11 +328,7 @@ static void fetch_names(struct injection *injection)
 {
     struct mount *mount = injection->mount;
     struct naming *naming =
-        calloc(1, sizeof *naming + HASH_COUNT(mount->inodes) * sizeof *naming->calls);
-    if (naming == NULL) {
-        names_known(injection); /* Workers reach such directories by their nodeids. */
-        return;
-    }
+        xcalloc(1, sizeof *naming + HASH_COUNT(mount->inodes) * sizeof *naming->calls);
     naming->injection = injection;
     injection->naming = naming;
     for (const struct inode *dir = mount->inodes; dir != NULL; dir = dir->hh.next) {

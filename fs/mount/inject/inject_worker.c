@@ -94,11 +94,10 @@ static void on_result(uv_poll_t *poll, int status, int events)
 static void worker_request(struct injection *injection, size_t slot)
 {
     int ends[2];
-    struct worker *worker = calloc(1, sizeof *worker);
-    if (worker == NULL || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
-        free(worker);
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
         return;
     }
+    struct worker *worker = xcalloc(1, sizeof *worker);
     bool is_sent = injector_send(injection->control, ends[1]);
     if (!is_sent && errno == EPIPE) {
         log_error("replay", "zygote_gone", "%s", "no more events are replayed");
@@ -295,13 +294,9 @@ void inject_progress(struct mount *mount)
 
 /* ---- open, close ---- */
 
-enum err inject_open(struct mount *mount, int control)
+void inject_open(struct mount *mount, int control)
 {
-    struct injection *injection = malloc(sizeof *injection);
-    if (injection == NULL) {
-        (void)close(control);
-        return ERR_MEMORY;
-    }
+    struct injection *injection = xmalloc(sizeof *injection);
     *injection = (struct injection){
         .mount = mount, .control = control, .has_zygote = true, .timer.data = injection};
     const struct handover_head *head = mount->handover->head;
@@ -311,7 +306,6 @@ enum err inject_open(struct mount *mount, int control)
     mount->injection = injection;
     CHECK(uv_timer_init(mount->loop, &injection->timer) == 0);
     CHECK(uv_timer_start(&injection->timer, on_timer, 0, WATCH_TICK_MS) == 0);
-    return ERR_OK;
 }
 
 void inject_close(struct mount *mount)

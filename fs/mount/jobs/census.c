@@ -46,23 +46,22 @@ static struct census_part between(const struct census *census, struct census_row
 bool census_take(struct census *census)
 {
     DIR *proc = opendir("/proc");
-    enum err err = ERR_OK;
     census->count = 0;
     if (proc == NULL) {
         return false;
     }
-    for (pid_t pid = 0; err == ERR_OK && (pid = proc_next_id(proc)) != 0;) {
+    for (pid_t pid = 0; (pid = proc_next_id(proc)) != 0;) {
         pid_t group = getpgid(pid);
         pid_t session = group > 0 ? getsid(pid) : -1;
         if (session >= 0) {
-            err = ARRAY_APPEND(census, (struct census_row){session, group, pid});
+            ARRAY_APPEND(census, (struct census_row){session, group, pid});
         }
     }
     (void)closedir(proc);
     if (census->count > 0) {
         qsort(census->items, census->count, sizeof *census->items, compare_rows);
     }
-    return err == ERR_OK;
+    return true;
 }
 
 struct census_part census_session(const struct census *census, pid_t session)

@@ -24,8 +24,7 @@ struct census_part {
     size_t count;
 };
 
-/* Replaces the rows. Reads only the names in /proc, so it cannot block. Returns false if the list is incomplete, for lack
- * of memory or descriptors. */
+/* Replaces the rows. Reads only the names in /proc, so it cannot block. Returns false if /proc cannot be opened. */
 bool census_take(struct census *census);
 
 struct census_part census_session(const struct census *census, pid_t session);

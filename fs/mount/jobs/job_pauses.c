@@ -78,37 +78,31 @@ void job_pauses_judge(const struct job_pauses *pauses, struct job_groups *groups
     visit_processes(groups, &search->census, judge_process, &(struct judgement){&pauses->pause});
 }
 
-struct round {
-    struct pause_rows rows;
-    bool lacks_memory;
-};
-
 static void list_process(void *arg, struct job_group *group, pid_t pid)
 {
-    struct round *round = arg;
+    struct pause_rows *round = arg;
     const struct job_group *top = job_group_top(group);
     /* The root or leader is never below the taker, even if that has exited. */
     const struct pause_row row = {.pid = pid, .taker = pid == top->id ? pid : top->taker};
     if (!top->family.never_pauses) {
-        round->lacks_memory |= ARRAY_APPEND(&round->rows, row) != ERR_OK;
+        ARRAY_APPEND(round, row);
     }
 }
 
 void job_pauses_ask(struct job_pauses *pauses, struct job_groups *groups,
                     const struct job_search *search)
 {
-    struct round round = {0};
+    struct pause_rows round = {0};
     size_t count = count_pausing(groups);
     if (count == 0 && pauses->group_count == 0) {
         return;
     }
     visit_processes(groups, &search->census, list_process, &round);
     /* A process that an incomplete list lacked would go on. */
-    if (search->is_whole && !round.lacks_memory &&
-        pause_ask(&pauses->pause, round.rows.items, round.rows.count)) {
+    if (search->is_whole && pause_ask(&pauses->pause, round.items, round.count)) {
         pauses->group_count = count;
     }
-    ARRAY_DONE(&round.rows);
+    ARRAY_DONE(&round);
 }
 
 bool job_pauses_are_outdated(const struct job_pauses *pauses, struct job_groups *groups)

@@ -138,7 +138,7 @@ void watchdog_untie(struct watchdog *watchdog, struct watchdog_tie *tie)
     }
     (void)fcntl(tie->fd, F_SETFL, 0);
     if (watchdog->has_child && tie->generation == watchdog->generation) {
-        (void)ARRAY_APPEND(&watchdog->spares, tie->fd); /* Without memory, the end leaks. */
+        ARRAY_APPEND(&watchdog->spares, tie->fd);
     } else {
         (void)close(tie->fd);
     }

@@ -118,18 +118,12 @@ void latency_end(struct latency *latency)
     }
     const char *name = latency->current.name;
     size_t name_bytes = name != NULL ? strlen(name) + 1 : 0;
-    struct latency_request *waiting = malloc(sizeof *waiting + name_bytes);
-
-    if (waiting != NULL) { /* If memory runs out, the request is not counted. */
-        *waiting = latency->current;
-        if (name != NULL) {
-            waiting->name = memcpy(waiting + 1, name, name_bytes);
-        }
-        HASH_ADD(hh, latency->waiting, unique, sizeof waiting->unique, waiting);
-        if (waiting->hh.tbl == NULL) {
-            free(waiting);
-        }
+    struct latency_request *waiting = xmalloc(sizeof *waiting + name_bytes);
+    *waiting = latency->current;
+    if (name != NULL) {
+        waiting->name = memcpy(waiting + 1, name, name_bytes);
     }
+    HASH_ADD(hh, latency->waiting, unique, sizeof waiting->unique, waiting);
     latency->current.unique = 0;
 }
 

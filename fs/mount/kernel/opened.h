@@ -28,7 +28,7 @@ void opened_done(struct opened *opened);
  * request. Otherwise returns the reply to send, which is 0 or -errno:
  * -ENOSYS if the request is newer than this program,
  * -EIO if the file was lost with a previous process,
- * -ENFILE or -ENOMEM if the file or the request cannot be recorded,
+ * -ENFILE if the file cannot be recorded,
  * -ETIMEDOUT if the previous process may have executed a request that must not run twice: an append, a change of a name, a
  * create with O_EXCL, or the creation or removal of an attribute. */
 int opened_request(struct opened *opened, void *message, size_t len);

@@ -139,26 +139,17 @@ void order_forgotten(struct mount *mount, uint64_t nodeid)
     }
 }
 
-static void check_queued(enum err err, uint64_t nodeid)
-{
-    if (err != ERR_OK) {
-        /* Aborting is better than serving stale data forever. */
-        log_error("order", "no_memory", "nodeid=%llu", (unsigned long long)nodeid);
-        abort();
-    }
-}
-
 void order_inode(struct mount *mount, uint64_t nodeid, bool attr_only)
 {
     if (mount->inval != NULL) {
-        check_queued(inval_inode(mount->inval, nodeid, attr_only), nodeid);
+        inval_inode(mount->inval, nodeid, attr_only);
     }
 }
 
 void order_extend(struct mount *mount, uint64_t nodeid, const struct growth *growth)
 {
     if (mount->inval != NULL) {
-        check_queued(inval_extend(mount->inval, nodeid, growth), nodeid);
+        inval_extend(mount->inval, nodeid, growth);
     }
 }
 

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/base/memory.h"
 #include "fs/mount/kernel/device.h"
 
 #define REQUESTS_MAX 1024u /* for one call, so that the search for a replica goes on */
@@ -38,11 +39,11 @@ static void answer(int device, struct handover *handover, const struct fuse_in_h
 
 bool turn_away(int device, struct handover *handover)
 {
-    struct fuse_in_header *request = malloc(DEVICE_REQUEST_BYTES);
+    struct fuse_in_header *request = xmalloc(DEVICE_REQUEST_BYTES);
     bool is_mounted = true;
     reply(device, 0,
           DEVICE_NOTIFY_RESEND); /* for the requests that the previous process had read */
-    for (unsigned i = 0; request != NULL && i < REQUESTS_MAX; i++) {
+    for (unsigned i = 0; i < REQUESTS_MAX; i++) {
         if (read(device, request, DEVICE_REQUEST_BYTES) < (ssize_t)sizeof *request) {
             is_mounted = errno != ENODEV;
             break;

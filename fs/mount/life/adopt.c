@@ -26,23 +26,21 @@
 #include "fs/mount/tasks/retry.h"
 
 /* Adopts the additional kernel inodes of files. Call after the inodes have been created. */
-static enum err adopt_kinodes(struct mount *mount)
+static void adopt_kinodes(struct mount *mount)
 {
     struct handover *handover = mount->handover;
-    enum err err = ERR_OK;
-    for (uint64_t i = 0; err == ERR_OK && i < handover->head->node_count; i++) {
+    for (uint64_t i = 0; i < handover->head->node_count; i++) {
         struct handover_node *record = &handover->nodes[i];
         if (kinode_record_ino(record) == 0) {
             continue;
         }
         struct inode *inode = inode_find(mount, kinode_record_ino(record));
         if (inode != NULL) {
-            err = kinode_adopt(mount, inode, record);
+            kinode_adopt(mount, inode, record);
         } else {
             handover_node_free(handover, record);
         }
     }
-    return err;
 }
 
 /* Does without a replica what a reclaim does. The nodes that the saved copy lacks count as removed. */
@@ -59,9 +57,9 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
 {
     struct handover *handover = mount->handover;
     size_t count = 0;
-    struct client_promise *promises = calloc(handover->head->node_count + 1, sizeof *promises);
-    enum err err = promises != NULL ? ERR_OK : ERR_MEMORY;
-    for (uint64_t i = 0; err == ERR_OK && i < handover->head->node_count; i++) {
+    AUTO_FREE struct client_promise *promises =
+        xcalloc(handover->head->node_count, sizeof *promises);
+    for (uint64_t i = 0; i < handover->head->node_count; i++) {
         struct handover_node *record = &handover->nodes[i];
         if (record->ino == 0 || kinode_record_ino(record) != 0) {
             continue;
@@ -81,25 +79,19 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
             continue;
         }
         inode = inode_adopt(mount, record);
-        if (inode == NULL) {
-            err = ERR_MEMORY;
-            break;
-        }
         inode->promised = true;
         promises[count++] = (struct client_promise){.ino = record->ino};
     }
-    if (err == ERR_OK) {
-        err = adopt_kinodes(mount);
-    }
-    if (err == ERR_OK && !mount->is_offline) {
+    adopt_kinodes(mount);
+    enum err err = ERR_OK;
+    if (!mount->is_offline) {
         err = client_reclaim(mount->client, promises, count, done, arg);
     }
     log_info("adopt", "nodes", "count=%zu err=%s", count, err_name(err));
-    if (err == ERR_OK && mount->is_offline) {
+    if (mount->is_offline) {
         take_from_copy(mount, promises, count);
         done(arg, ERR_OK);
     }
-    free(promises);
     return err;
 }
 
@@ -133,10 +125,7 @@ static void recover_content(struct mount *mount, struct inode *inode)
         use_content(mount, inode);
         return;
     }
-    struct recovery *recovery = calloc(1, sizeof *recovery);
-    if (recovery == NULL) {
-        return;
-    }
+    struct recovery *recovery = xcalloc(1, sizeof *recovery);
     *recovery = (struct recovery){.waiter.done = content_fetched, .mount = mount, .inode = inode};
     if (content_fetch(mount, inode, &recovery->waiter) != ERR_OK) {
         free(recovery);
@@ -164,9 +153,6 @@ static struct handle *open_file(struct mount *mount, struct handover_file *recor
     }
     int flags = record->flags & ~(O_CREAT | O_EXCL | O_TRUNC);
     struct handle *handle = handle_open(mount, inode, flags, record->opener_tid);
-    if (handle == NULL) {
-        return NULL;
-    }
     handle->record = record;
     handle_load_parts(mount, handle);
     inode->is_wanted = true;
@@ -206,10 +192,7 @@ void adopt_prepare(struct mount *mount)
     versions_save(mount);
     inherited_save(mount);
     size_t count = 0;
-    struct handover_dentry *dentries = calloc(HASH_COUNT(mount->inodes) + 1, sizeof *dentries);
-    if (dentries == NULL) {
-        return;
-    }
+    struct handover_dentry *dentries = xcalloc(HASH_COUNT(mount->inodes) + 1, sizeof *dentries);
     for (const struct inode *dir = mount->inodes; dir != NULL; dir = dir->hh.next) {
         if (dir->nlookup[FACE_DIR] > 0) {
             /* No path leads through OWN_NODEID, so the next process expects a move too. */

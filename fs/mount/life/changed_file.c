@@ -23,9 +23,9 @@ void changed_file_remember(const char *path)
 
 static const char *escape(const char *text, struct buffer *out)
 {
-    bool has_word = text_escape(out, text, strlen(text), true /* blanks_too */) == ERR_OK &&
-                    out->len > 0 && buffer_printf(out, "%c", '\0') == ERR_OK;
-    return has_word ? (const char *)out->data : "-";
+    text_escape(out, text, strlen(text), true /* blanks_too */);
+    buffer_append_u8(out, '\0');
+    return text[0] != '\0' ? (const char *)out->data : "-";
 }
 
 static void compare(const char *name, const char *wanted, const char *running)

@@ -18,10 +18,10 @@ void fixed_root_explain(const char *root, const char *key_root, struct buffer *o
     char shown[2][SHOWN_BYTES];
     text_plain(shown[0], SHOWN_BYTES, root, strlen(root));
     text_plain(shown[1], SHOWN_BYTES, key_root, strlen(key_root));
-    (void)buffer_printf(out,
-                        "the mount shows '%s', but the new key is for '%s'; that needs a restart: "
-                        "run 'systemctl restart quorumfs@NAME', or unmount and mount it",
-                        shown[0], shown[1]);
+    buffer_printf(out,
+                  "the mount shows '%s', but the new key is for '%s'; that needs a restart: "
+                  "run 'systemctl restart quorumfs@NAME', or unmount and mount it",
+                  shown[0], shown[1]);
 }
 
 bool fixed_root_check_key(const struct mount_options *options, const char *root,
@@ -36,8 +36,7 @@ bool fixed_root_check_key(const struct mount_options *options, const char *root,
     }
     struct buffer reason = {0};
     fixed_root_explain(root, key_root, &reason);
-    log_warn("life", "root_kept", "reason=\"%s\"",
-             reason.len != 0 ? (const char *)reason.data : "out of memory");
+    log_warn("life", "root_kept", "reason=\"%s\"", (const char *)reason.data);
     buffer_done(&reason);
     return is_reached;
 }

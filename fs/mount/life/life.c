@@ -11,6 +11,7 @@
  */
 #include "fs/mount/life/life.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/param.h>
@@ -238,7 +239,8 @@ static void report_start(struct life *life, const char *text)
 static void fail_start(void *arg)
 {
     struct life *life = arg;
-    report_start(life, life->error.len > 0 ? (const char *)life->error.data : "out of memory");
+    report_start(life,
+                 life->error.len > 0 ? (const char *)life->error.data : "cannot start the mount");
     life->exit_code = 1;
     if (life->mount.client != NULL) {
         CHECK(uv_timer_stop(&life->root_timer) == 0);
@@ -286,14 +288,10 @@ static enum err mount_now(struct life *life)
                                        .ended = on_ended,
                                        .arg = life,
                                        .descriptor = supervisor_device()};
-    enum err err = device_open(mount, &users, &life->error);
-    if (err == ERR_OK) {
-        inject_begin(mount, device_number(mount->device),
-                     supervisor_device() >= 0 /* is_takeover */);
-        err = inval_new(&life->loop, device_session(mount->device), on_invalidated, mount,
-                        &mount->inval);
-    }
-    return err;
+    TRY(device_open(mount, &users, &life->error));
+    inject_begin(mount, device_number(mount->device), supervisor_device() >= 0 /* is_takeover */);
+    mount->inval = inval_new(&life->loop, device_session(mount->device), on_invalidated, mount);
+    return ERR_OK;
 }
 
 static enum err mount_and_serve(struct life *life)
@@ -344,7 +342,7 @@ static void on_adopted(void *arg, enum err err)
     }
     if (err != ERR_OK) {
         if (life->error.len == 0) {
-            (void)buffer_printf(&life->error, "cannot take over the mount: %s", err_text(err));
+            buffer_printf(&life->error, "cannot take over the mount: %s", err_text(err));
         }
         fail_start(life);
     } else if (mount->events_missing) {
@@ -389,8 +387,8 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
         return;
     }
     if (err != ERR_OK) {
-        (void)buffer_printf(&life->error, "cannot mount '%s' of the tree: %s",
-                            life->options->subtree, err_text(err));
+        buffer_printf(&life->error, "cannot mount '%s' of the tree: %s", life->options->subtree,
+                      err_text(err));
         fail_start(life);
         return;
     }
@@ -415,7 +413,7 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
 }
 
 /* Applies the key's limits: a key for one directory mounts that directory, and a read-only key mounts read-only. */
-static enum err apply_key_limits(struct life *life)
+static void apply_key_limits(struct life *life)
 {
     struct mount_options *options = life->options;
     struct client_status status = mount_status(&life->mount);
@@ -423,17 +421,14 @@ static enum err apply_key_limits(struct life *life)
     options->read_only = options->read_only || status.read_only;
     life->mount.names_callers = status.no_root;
     if (!mount_is_whole_tree(&life->mount)) {
-        return ERR_OK;
+        return;
     }
-    return mount_options_enter(options, mount_default_root(&life->mount, status.root));
+    mount_options_enter(options, mount_default_root(&life->mount, status.root));
 }
 
 static void find_root(struct life *life)
 {
-    if (apply_key_limits(life) != ERR_OK) {
-        fail_start(life);
-        return;
-    }
+    apply_key_limits(life);
     const char *path = life->options->subtree;
     life->phase = LIFE_ROOT;
     life->seeks_former_root = false;
@@ -458,7 +453,7 @@ static void on_connected(struct life *life)
     const struct client_status status = mount_status(mount);
     if (life->options->mirror != NULL && supervisor_device() < 0 &&
         (!status.trusted || status.no_root)) {
-        (void)buffer_printf(&life->error, "%s", MIRRORING_NEEDS_TRUST);
+        buffer_printf(&life->error, "%s", MIRRORING_NEEDS_TRUST);
         fail_start(life);
         return;
     }
@@ -515,7 +510,7 @@ static void on_state(void *arg, enum client_state state)
         mount->handover->head->zxid_seen > status.replica_zxid) {
         /* The kernel's state cannot be taken over, so let the supervisor mount again. */
         mount->handover->head->zxid_seen = 0;
-        (void)buffer_printf(&life->error, "%s", "the ensemble was restored from an older copy");
+        buffer_printf(&life->error, "%s", "the ensemble was restored from an older copy");
         fail_start(life);
     } else if (life->phase == LIFE_CONNECT) {
         on_connected(life);
@@ -640,7 +635,7 @@ static void on_signal(uv_signal_t *signal, int number)
         return;
     }
     if (life->phase == LIFE_CONNECT || life->phase == LIFE_ROOT) {
-        (void)buffer_printf(&life->error, "%s", "interrupted");
+        buffer_printf(&life->error, "%s", "interrupted");
         fail_start(life);
         /* systemd stops a unit with SIGTERM, and takes any other status for a failure. A waiting mount(8) still fails. */
         life->exit_code = number == SIGTERM ? 0 : 1;
@@ -668,12 +663,12 @@ static void start_signals(struct life *life)
 
 /* Only for 0.12.0: its `quorumctl lock` can choose a session that outlasts the mount's, and does not notice a reload. If the mount's
  * session grew, a killed job's writes could arrive after its lock has moved on. */
-static enum err keep_session_timeout(struct mount_options *options, struct handover_access *access)
+static void keep_session_timeout(struct mount_options *options, struct handover_access *access)
 {
     if (access->session_timeout_ms == 0) {
         access->session_timeout_ms = options->session_timeout_ms;
     }
-    return mount_options_default_session(options, access->session_timeout_ms);
+    mount_options_default_session(options, access->session_timeout_ms);
 }
 
 /* Takes what the previous process has left. */
@@ -681,6 +676,7 @@ static enum err inherit(struct life *life)
 {
     struct handover *handover = life->mount.handover = handover_open(supervisor_memory());
     if (handover == NULL) {
+        buffer_printf(&life->error, "cannot map the memory of the mount: %s", strerror(errno));
         return ERR_MEMORY;
     }
     const struct handover_head old = *handover->head;
@@ -704,10 +700,11 @@ static enum err inherit(struct life *life)
     life->key = uses_file ? life->given.key : &access->key;
     access->skips_key_file = false;
     if (life->options->key_file != NULL && life->key->name[0] == '\0') {
-        (void)buffer_printf(&life->error, "cannot read the key file '%s'", life->options->key_file);
+        buffer_printf(&life->error, "cannot read the key file '%s'", life->options->key_file);
         return ERR_CONFIG;
     }
-    return keep_session_timeout(life->options, access);
+    keep_session_timeout(life->options, access);
+    return ERR_OK;
 }
 
 static enum err start(struct life *life)
@@ -717,10 +714,7 @@ static enum err start(struct life *life)
     mount->options = life->options;
     mount->loop = &life->loop;
     mount->invalidates_thoroughly = inval_trial_is_thorough();
-    enum err err = inherit(life);
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(inherit(life));
     struct handover_access *access = mount->handover->access;
     roster_file_choose_shared(&life->roster_file, life->options->servers, life->options->key_file);
     if (access->roster[0] == '\0') {
@@ -748,25 +742,18 @@ static enum err start(struct life *life)
                                      .state = on_state,
                                      .holds = life->options->mirror != NULL ? on_message : NULL,
                                      .arg = life};
-    err = modules_new(mount);
+    TRY(modules_new(mount));
     publish_count_losses(mount, life->inherited_losses);
     mount->locks->claims.table = supervisor_jobs();
-    if (err == ERR_OK && life->given.inject_fd >= 0) {
-        err = inject_open(mount, life->given.inject_fd);
+    if (life->given.inject_fd >= 0) {
+        inject_open(mount, life->given.inject_fd);
     }
-    if (err == ERR_OK) {
-        const struct mirroring_start mirror = {.key = options.key != NULL ? options.key->name : "",
-                                               .takes_over = supervisor_device() >= 0,
-                                               .may_mount = on_may_mount,
-                                               .arg = life};
-        err = mirroring_open(mount, &mirror, &life->error);
-    }
-    if (err == ERR_OK) {
-        err = client_new(&life->loop, &options, &mount->client, &life->error);
-    }
-    if (err != ERR_OK) {
-        return err;
-    }
+    const struct mirroring_start mirror = {.key = options.key != NULL ? options.key->name : "",
+                                           .takes_over = supervisor_device() >= 0,
+                                           .may_mount = on_may_mount,
+                                           .arg = life};
+    TRY(mirroring_open(mount, &mirror, &life->error));
+    TRY(client_new(&life->loop, &options, &mount->client, &life->error));
     start_signals(life);
     CHECK(uv_timer_init(&life->loop, &life->timer) == 0);
     life->timer.data = life;

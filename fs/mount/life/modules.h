@@ -6,7 +6,7 @@
 
 #include "fs/mount/base/mount.h"
 
-/* Fails with ERR_MEMORY, or with ERR_DESCRIPTORS_FULL if no file descriptor is available. After an error the program must exit. */
+/* Fails with ERR_DESCRIPTORS_FULL if no file descriptor is available. After an error the program must exit. */
 enum err modules_new(struct mount *mount);
 
 /* Ends all waiting work. Call after all calls to the replica have ended. */

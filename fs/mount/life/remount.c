@@ -25,12 +25,8 @@
 static bool notify_process(const char *mountpoint, bool read_only)
 {
     const char *line = read_only ? "read-only" : "read-write";
-    char *path = NULL;
-    if (asprintf(&path, "%s/" OWN_NAME "/ctl", mountpoint) < 0) {
-        return false;
-    }
+    AUTO_FREE char *path = xprintf("%s/" OWN_NAME "/ctl", mountpoint);
     int fd = open(path, O_WRONLY | O_CLOEXEC);
-    free(path);
     return fd >= 0 && disk_close(fd, disk_write_all(fd, line, strlen(line))) == 0;
 }
 
@@ -120,12 +116,12 @@ enum err remount(const struct mount_options *options, struct buffer *error)
     char *mountpoint = mountpoint_find(options->mountpoint);
     enum err err = ERR_OK;
     if (mountpoint == NULL) {
-        (void)buffer_printf(error, "no quorumfs is mounted on '%s'", options->mountpoint);
+        buffer_printf(error, "no quorumfs is mounted on '%s'", options->mountpoint);
         err = ERR_INVALID;
     } else if (!change_or_restore(mountpoint, options)) {
-        (void)buffer_printf(error, "cannot remount '%s': %s", mountpoint,
-                            errno == EBUSY ? "files are open for writing; close them first"
-                                           : strerror(errno));
+        buffer_printf(error, "cannot remount '%s': %s", mountpoint,
+                      errno == EBUSY ? "files are open for writing; close them first"
+                                     : strerror(errno));
         err = ERR_INVALID;
     }
     free(mountpoint);

@@ -16,32 +16,27 @@
 
 bool running_status(const char *mountpoint, const char *key, struct buffer *out)
 {
-    char *path = NULL;
-    if (asprintf(&path, "%s/" OWN_NAME "/status", mountpoint) < 0) {
-        return false;
-    }
+    AUTO_FREE char *path = xprintf("%s/" OWN_NAME "/status", mountpoint);
     FILE *status = fopen(path, "re");
-    free(path);
     if (status == NULL) {
         return false;
     }
     const size_t key_len = strlen(key);
     const char *value = "";
-    char *line = NULL;
+    AUTO_FREE char *line = NULL;
     size_t bytes = 0;
     while (value[0] == '\0' && getline(&line, &bytes, status) > 0) {
         if (strncmp(line, key, key_len) == 0 && line[key_len] == ' ') {
             value = line + key_len + 1;
         }
     }
-    buffer_clear(out);
-    enum err err = buffer_printf(out, "%.*s", (int)strcspn(value, "\n"), value);
-    free(line);
-    (void)fclose(status);
-    if (err != ERR_OK) {
-        errno = ENOMEM;
+    if (value[0] == '\0' && !feof(status) && errno == ENOMEM) {
+        memory_exhausted();
     }
-    return err == ERR_OK;
+    buffer_clear(out);
+    buffer_printf(out, "%.*s", (int)strcspn(value, "\n"), value);
+    (void)fclose(status);
+    return true;
 }
 
 /* The source in mountinfo differs from that of the command line if fsname= has set it, or a key has added its directory. */

@@ -32,8 +32,8 @@ enum start_verdict start_wait_judge(struct start_wait *wait, struct mount *mount
     if (!gives_up && wait->is_delayed) {
         return START_GOES_ON;
     }
-    (void)buffer_printf(why, "the ensemble cannot be reached within %llu s: ",
-                        (unsigned long long)(waited_ms / 1000u));
+    buffer_printf(why, "the ensemble cannot be reached within %llu s: ",
+                  (unsigned long long)(waited_ms / 1000u));
     client_explain(mount->client, why);
     if (gives_up || why->len == 0) {
         return START_FAILS;

@@ -54,8 +54,8 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
     }
     trial->has_passed =
         err == ERR_OK && answer->attr != NULL && inode_face(answer->attr) == FACE_DIR;
-    (void)buffer_printf(&trial->error, "cannot mount '%s' of the tree: %s", trial->options->subtree,
-                        err_text(err == ERR_OK ? ERR_NOT_DIR : err));
+    buffer_printf(&trial->error, "cannot mount '%s' of the tree: %s", trial->options->subtree,
+                  err_text(err == ERR_OK ? ERR_NOT_DIR : err));
     end(trial);
 }
 
@@ -105,7 +105,7 @@ int trial_run(const struct mount_options *options)
     CHECK(uv_loop_close(&loop) == 0);
     if (!trial.has_passed) {
         log_warn("trial", "failed", "reason=\"%s\"",
-                 trial.error.len > 0 ? (const char *)trial.error.data : "out of memory");
+                 trial.error.len > 0 ? (const char *)trial.error.data : "unknown");
     }
     buffer_done(&trial.error);
     return trial.has_passed ? 0 : 1;

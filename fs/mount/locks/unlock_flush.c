@@ -212,9 +212,7 @@ static void file_done(struct publish_waiter *waiter, enum err err)
 /* Waits for the inode's patch that is in flight. Also publishes the pending patch and waits for it. */
 static void wait_for(struct unlock_flush *flush, struct inode *inode)
 {
-    struct unlock_flush_file *file = calloc(1, sizeof *file);
-    /* Abort rather than unlock too early, which would lose other programs' data. */
-    CHECK(file != NULL);
+    struct unlock_flush_file *file = xmalloc(sizeof *file);
     *file = (struct unlock_flush_file){.waiter = {.done = file_done, .ignores_error = true},
                                        .flush = flush,
                                        .inode = inode,

@@ -22,8 +22,7 @@ struct watcher {
 };
 
 /* Watches a process. `relative` selects the process of thread `tid`, or the parent or group leader of that process. If
- * the selected process cannot be identified, returns ERR_OK and leaves watcher->process NULL. Fails with ERR_MEMORY, or
- * with ERR_DESCRIPTORS_FULL if no file descriptor is available or /proc does not answer. */
+ * the selected process cannot be identified, returns ERR_OK and leaves watcher->process NULL. Fails with ERR_DESCRIPTORS_FULL if no file descriptor is available or /proc does not answer. */
 enum err watched_join(struct mount *mount, pid_t tid, enum process_relative relative,
                       struct watcher *watcher);
 

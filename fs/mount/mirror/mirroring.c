@@ -100,10 +100,6 @@ static void show_clone(struct mirror *mirror)
     bool is_restored =
         origin_is_other(&saver->origin, mirror->origin.ensemble) || restores != mirror->restores;
 
-    if (clone == NULL) {
-        mirror->next->has_failed = true;
-        return;
-    }
     log_info("mirror", "current", "zxid=%" PRIu64 " nodes=%u bytes=%" PRIu64, clone->zxid,
              HASH_COUNT(clone->nodes), clone->bytes);
     if (memcmp(&saver->origin, &mirror->origin, sizeof saver->origin) != 0) {
@@ -150,7 +146,6 @@ static void show_next(struct mirror *mirror)
     client_note_seen(mount->client, next->zxid);
     if (mirror->state == CURRENT && mount->copy != NULL) {
         copy_switch_by_events(mount, next, &mirror->backlog);
-        next->has_failed = next->has_failed || mount->copy->has_failed;
     } else {
         show_clone(mirror);
     }

@@ -65,9 +65,6 @@ static enum err verify(struct mirror *mirror, const Wire__Answer *answer)
         mirror_drop_next(mirror);
         mirror->next = copy_new(answer->attr);
     }
-    if (mirror->next == NULL) {
-        return ERR_MEMORY;
-    }
     take_origin(mirror);
     if (!mirror_is_followed(mirror)) {
         fill_stop(&mirror->fill);

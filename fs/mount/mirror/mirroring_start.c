@@ -49,10 +49,8 @@ static void show_saved(struct mirror *mirror)
     struct mount *mount = mirror->mount;
     mirror->may_show_saved = false;
     mount->copy = copy_clone(mirror->next);
-    if (mount->copy != NULL) {
-        mount->handover->head->mirror_zxid = mount->copy->zxid;
-        mirror_go_offline(mount, saved_age_ms(mirror));
-    }
+    mount->handover->head->mirror_zxid = mount->copy->zxid;
+    mirror_go_offline(mount, saved_age_ms(mirror));
 }
 
 void mirror_continue_start(struct mirror *mirror)
@@ -118,10 +116,7 @@ enum err mirroring_open(struct mount *mount, const struct mirroring_start *start
     if (mount->options->mirror == NULL) {
         return ERR_OK;
     }
-    struct mirror *mirror = calloc(1, sizeof *mirror);
-    if (mirror == NULL) {
-        return ERR_MEMORY;
-    }
+    struct mirror *mirror = xcalloc(1, sizeof *mirror);
     enum err err = saver_init(&mirror->saver, mount, start->key, !start->takes_over, error);
     if (err != ERR_OK) {
         saver_done(&mirror->saver, NULL);

@@ -39,8 +39,7 @@ void backlog_note_zxid(struct backlog *backlog, uint64_t zxid)
 void backlog_add(struct backlog *backlog, Wire__ToClient *message)
 {
     const Wire__Event *event = backlog_change_of(message);
-    struct backlog_item *item = malloc(sizeof *item);
-    CHECK(item != NULL); /* A lost message would leave the mount wrong. */
+    struct backlog_item *item = xmalloc(sizeof *item);
     *item = (struct backlog_item){.message = message,
                                   .bytes = event != NULL ? EVENT_BYTES + event->data.len : 0};
     backlog->bytes += item->bytes;

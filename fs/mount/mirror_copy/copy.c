@@ -18,6 +18,7 @@
 #include <utlist.h>
 
 #include "common/base/array.h"
+#include "common/base/check.h"
 #include "common/node/path.h"
 
 #define ALL_PERMS 07u
@@ -74,7 +75,8 @@ Wire__MirrorNode *copy_xattrs(const struct copy_node *node)
     ProtobufCMessage *message = NULL;
     enum err err = wire_unpack(&wire__mirror_node__descriptor, node->xattrs->data,
                                node->xattrs->len, &message);
-    return err == ERR_OK ? (Wire__MirrorNode *)message : NULL;
+    CHECK(err == ERR_OK); /* copy_set_xattrs has packed them. */
+    return (Wire__MirrorNode *)message;
 }
 
 bool copy_attrs_differ(const Wire__Attr *a, const Wire__Attr *b)
@@ -174,18 +176,14 @@ static void note_orphan(struct copy *copy, struct copy_node *node)
     }
 }
 
-/* Adds a name whose share is still 0. Returns NULL if memory runs out. */
+/* Adds a name whose share is still 0. */
 static struct copy_name *name_add(struct copy *copy, struct copy_node *dir, uint64_t cookie,
                                   ProtobufCBinaryData text, struct copy_node *node)
 {
-    struct copy_name *name = malloc(sizeof *name + text.len);
+    struct copy_name *name = xmalloc(sizeof *name + text.len);
     size_t count = copy_child_count(dir);
     size_t at = copy_child_from(dir, cookie);
-    if (name == NULL || ARRAY_APPEND(&dir->children, name) != ERR_OK) {
-        free(name);
-        copy->has_failed = true;
-        return NULL;
-    }
+    ARRAY_APPEND(&dir->children, name);
     *name = (struct copy_name){.dir = dir, .node = node, .cookie = cookie, .len = text.len};
     memcpy(name->text, text.data, text.len);
     struct copy_name **children = dir->children.items;
@@ -352,19 +350,12 @@ static void count_attr(struct copy *copy, const struct copy_node *node, const Wi
     copy->unfinished += (size_t)attr->unfinished - (size_t)old->unfinished;
 }
 
-/* Adds a node whose attributes are all 0. Returns NULL if memory runs out. */
+/* Adds a node whose attributes are all 0. */
 static struct copy_node *node_add(struct copy *copy, uint64_t ino)
 {
-    struct copy_node *node = calloc(1, sizeof *node);
-    if (node != NULL) {
-        node->ino = ino;
-        HASH_ADD(hh, copy->nodes, ino, sizeof node->ino, node);
-    }
-    if (node == NULL || node->hh.tbl == NULL) {
-        free(node);
-        copy->has_failed = true;
-        return NULL;
-    }
+    struct copy_node *node = xcalloc(1, sizeof *node);
+    node->ino = ino;
+    HASH_ADD(hh, copy->nodes, ino, sizeof node->ino, node);
     /* A copy that follows this one might know the node from earlier, with other names. */
     copy_note_change(copy, node, 0, UINT64_MAX);
     return node;
@@ -373,8 +364,8 @@ static struct copy_node *node_add(struct copy *copy, uint64_t ino)
 struct copy_node *copy_put(struct copy *copy, const Wire__Attr *attr)
 {
     struct copy_node *node = copy_find(copy, attr->ino);
-    if (node == NULL && (node = node_add(copy, attr->ino)) == NULL) {
-        return NULL;
+    if (node == NULL) {
+        node = node_add(copy, attr->ino);
     }
     const Wire__Attr old = node->attr;
     bool is_border = digest_is_border(attr);
@@ -444,11 +435,8 @@ void copy_sweep(struct copy *copy, void (*leaves)(void *arg, const struct copy_n
 
 struct copy *copy_new(const Wire__Attr *root)
 {
-    struct copy *copy = calloc(1, sizeof *copy);
-    if (copy != NULL && (copy->root = copy_put(copy, root)) == NULL) {
-        free(copy);
-        return NULL;
-    }
+    struct copy *copy = xcalloc(1, sizeof *copy);
+    copy->root = copy_put(copy, root);
     return copy;
 }
 

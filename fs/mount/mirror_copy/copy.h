@@ -9,7 +9,7 @@
  * directory was moved into the subtree (copy_change.h). The copy lists that directory as missing until fill.h has
  * fetched everything below it. Only then may the copy answer reads (answers.h) and be saved (saver.h).
  *
- * If memory runs out, a function sets copy->has_failed. The copy must then be freed.
+ * If there is no memory for the data or the extended attributes of a node, copy->has_failed is set. The copy must then be freed.
  */
 #pragma once
 
@@ -69,8 +69,8 @@ struct copy {
     bool has_failed;
 };
 
-struct copy *copy_new(const Wire__Attr *root); /* Returns NULL if memory runs out. */
-void copy_free(struct copy *copy);             /* accepts NULL */
+struct copy *copy_new(const Wire__Attr *root);
+void copy_free(struct copy *copy); /* accepts NULL */
 
 /* ---- reading ---- */
 
@@ -97,7 +97,7 @@ struct copy_name *copy_child(const struct copy_node *dir, uint64_t cookie,
 bool copy_lacks_data(const struct copy_node *node);
 bool copy_lacks_xattrs(const struct copy_node *node);
 
-/* Unpacks node->xattrs, which must be set. Returns NULL if memory runs out. Free the result with wire_free. */
+/* Unpacks node->xattrs, which must be set. Free the result with wire_free. */
 Wire__MirrorNode *copy_xattrs(const struct copy_node *node);
 
 /* True if the attributes belong to different nodes, or to different states of one node. */
@@ -106,7 +106,7 @@ bool copy_attrs_differ(const Wire__Attr *a, const Wire__Attr *b);
 /* ---- changing ---- */
 
 /* Adds a node or replaces its attributes. Drops its data if that has another version. A new node must get a name before
- * the next copy_sweep. Returns NULL if memory runs out. */
+ * the next copy_sweep. */
 struct copy_node *copy_put(struct copy *copy, const Wire__Attr *attr);
 
 /* Sets the node's data, and takes over the reference. NULL drops the data. */

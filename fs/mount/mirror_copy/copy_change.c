@@ -45,7 +45,7 @@ static void add_name(const struct change *change, uint64_t parent, uint64_t cook
         return;
     }
     struct copy_node *node = copy_put(copy, attr);
-    if (node != NULL && !copy_link(copy, dir, cookie, name, node)) {
+    if (!copy_link(copy, dir, cookie, name, node)) {
         copy_set_needs_listing(copy, dir, true);
     }
 }
@@ -119,9 +119,6 @@ struct copy_node *copy_apply_state(struct copy *copy, const Wire__Attr *attr, ui
     struct copy_node *node = copy_find(copy, attr->ino);
     if (node == NULL || copy_attrs_differ(&node->attr, attr)) {
         node = copy_put(copy, attr);
-        if (node == NULL) {
-            return NULL;
-        }
         /* An equal mzxid proves nothing here, because a restored ensemble uses it again. */
         drop_data_and_xattrs(copy, node);
     }
@@ -168,9 +165,6 @@ void copy_apply_page(struct copy *copy, struct copy_node *dir, uint64_t after,
     for (size_t i = 0; i < page->n_entries; i++) {
         const Wire__Entry *entry = page->entries[i];
         struct copy_node *node = copy_apply_state(copy, entry->attr, entry->digest);
-        if (node == NULL) {
-            return;
-        }
         /* The link fails if the copy still has the two directories in the opposite order. The digests then differ, and
          * the next comparison lists this directory again. */
         (void)copy_link(copy, dir, entry->cookie, entry->name, node);

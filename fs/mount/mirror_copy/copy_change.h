@@ -12,7 +12,7 @@
 void copy_apply_event(struct copy *copy, const Wire__Event *event, bool is_current);
 
 /* Applies the attributes and the digest that a replica has for a node, as MirrorRead and listings report them. A
- * directory with another digest then needs a listing. Returns the node, or NULL if memory runs out. */
+ * directory with another digest then needs a listing. Returns the node. */
 struct copy_node *copy_apply_state(struct copy *copy, const Wire__Attr *attr, uint64_t digest);
 
 /* Applies the answer to a ChildrenRead that began after the cookie `after`. The answer must be well-formed

@@ -51,7 +51,8 @@ enum err copy_file_find_public(const struct copy_file *file, struct copy *copy)
         return ERR_OK;
     }
     copy->root->is_public = everybody_may(copy->root, MAY_READ);
-    enum err err = ARRAY_APPEND(&dirs, copy->root);
+    enum err err = ERR_OK;
+    ARRAY_APPEND(&dirs, copy->root);
     for (size_t at = 0; at < dirs.count && err == ERR_OK; at++) {
         const struct copy_node *dir = dirs.items[at];
         size_t count = everybody_may(dir, MAY_SEARCH) ? copy_child_count(dir) : 0;
@@ -63,7 +64,7 @@ enum err copy_file_find_public(const struct copy_file *file, struct copy *copy)
             struct copy_node *child = copy_child_at(dir, i)->node;
             child->is_public = everybody_may(child, MAY_READ);
             if (copy_child_count(child) > 0) {
-                err = ARRAY_APPEND(&dirs, child);
+                ARRAY_APPEND(&dirs, child);
             }
         }
     }
@@ -129,38 +130,36 @@ void copy_file_done(struct copy_file *file)
     file->obsolete_bytes = 0;
 }
 
-/* Finds or adds the entry of a node. Returns NULL if memory runs out. */
+/* Finds or adds the entry of a node. */
 static struct saved_node *saved_of(struct copy_file *file, uint64_t ino)
 {
     struct saved_node *saved = NULL;
     HASH_FIND(hh, file->nodes, &ino, sizeof ino, saved);
-    if (saved == NULL && (saved = calloc(1, sizeof *saved)) != NULL) {
+    if (saved == NULL) {
+        saved = xcalloc(1, sizeof *saved);
         saved->ino = ino;
         HASH_ADD(hh, file->nodes, ino, sizeof saved->ino, saved);
-    }
-    if (saved != NULL && saved->hh.tbl == NULL) {
-        free(saved);
-        return NULL;
     }
     return saved;
 }
 
-static enum err erase(struct writer *writer, const struct mirror_dir_range *range)
+static void erase(struct writer *writer, const struct mirror_dir_range *range)
 {
     writer->file->obsolete_bytes += range->len;
-    return ARRAY_APPEND(&writer->change->erased, *range);
+    ARRAY_APPEND(&writer->change->erased, *range);
 }
 
 /* Erases the parts from this number on. */
-static enum err erase_from(struct writer *writer, struct saved_node *saved, size_t number)
+static void erase_from(struct writer *writer, struct saved_node *saved, size_t number)
 {
-    enum err err = ERR_OK;
-    while (part_count(saved) > number && err == ERR_OK) {
-        err = erase(writer, part_at(saved, part_count(saved) - 1));
+    while (part_count(saved) > number) {
+        erase(writer, part_at(saved, part_count(saved) - 1));
         saved->parts.count--;
     }
-    return err;
 }
+
+/* Enough for the record before a part and for a commit after it, so that neither makes the large buffer grow. */
+#define FRAMES_BYTES 1024u
 
 /* Appends writer->part, in the place of the part with this number or after the last one. */
 static enum err end_part(struct writer *writer, struct saved_node *saved, size_t number)
@@ -169,20 +168,21 @@ static enum err end_part(struct writer *writer, struct saved_node *saved, size_t
     Wire__MirrorPart *part = WIRE(MirrorPart, mirror_part, .ino = saved->ino,
                                   .number = (uint32_t)number, .bytes = writer->part.len);
     size_t start = out->len;
-    enum err err = wire_frame(&RECORD(PART, .part = part)->base, NULL, 0, out);
+    if (!buffer_try_reserve(out, writer->part.len + FRAMES_BYTES)) {
+        return ERR_MEMORY;
+    }
+    TRY(wire_frame(&RECORD(PART, .part = part)->base, NULL, 0, out));
     const struct mirror_dir_range range = {writer->file->bytes + out->len, writer->part.len};
-    if (err == ERR_OK && number < part_count(saved)) {
+    if (number < part_count(saved)) {
         writer->file->obsolete_bytes += out->len - start;
-        err = erase(writer, part_at(saved, number));
+        erase(writer, part_at(saved, number));
         *part_at(saved, number) = range;
-    } else if (err == ERR_OK) {
-        err = ARRAY_APPEND(&saved->parts, range);
+    } else {
+        ARRAY_APPEND(&saved->parts, range);
     }
-    if (err == ERR_OK) {
-        err = buffer_append(out, writer->part.data, writer->part.len);
-    }
+    buffer_append(out, writer->part.data, writer->part.len);
     buffer_clear(&writer->part);
-    return err;
+    return ERR_OK;
 }
 
 /* `content` may be NULL. The result is empty beyond its end. */
@@ -223,9 +223,7 @@ static enum err write_records(const struct copy_node *node, const struct content
         *WIRE(MirrorNode, mirror_node, .attr = &attr, .has_data = content != NULL,
               .xattrs = xattrs != NULL ? xattrs->xattrs : NULL,
               .n_xattrs = xattrs != NULL ? xattrs->n_xattrs : 0);
-    enum err err = has_xattrs && xattrs == NULL
-                       ? ERR_MEMORY
-                       : write_record(node, &record, 0, piece_of(content, 0), out);
+    enum err err = write_record(node, &record, 0, piece_of(content, 0), out);
     wire_free((ProtobufCMessage *)xattrs);
     for (size_t at = RECORD_NAMES_MAX; at < copy_child_count(node) && err == ERR_OK;
          at += RECORD_NAMES_MAX) {
@@ -239,7 +237,8 @@ static enum err write_pieces(struct writer *writer, struct saved_node *saved,
                              struct content *content)
 {
     size_t count = content != NULL ? howmany(content->len, PIECE_BYTES) : 1;
-    enum err err = erase_from(writer, saved, count);
+    enum err err = ERR_OK;
+    erase_from(writer, saved, count);
     for (size_t number = 1; number < count && err == ERR_OK; number++) {
         const ProtobufCBinaryData piece = piece_of(content, number);
         const ProtobufCBinaryData old = piece_of(saved->content, number);
@@ -266,9 +265,6 @@ static enum err write_node(struct writer *writer, const struct copy_node *node)
     bool has_xattrs = node->xattrs != NULL && (is_whole || node->has_only_acls);
     bool has_data = is_whole && node->attr.data_bytes > 0 && !copy_lacks_data(node);
     struct content *content = has_data ? node->content : NULL;
-    if (saved == NULL) {
-        return ERR_MEMORY;
-    }
     if (part_count(saved) > 0 && saved->azxid == node->attr.azxid &&
         saved->ctime_ns == node->attr.ctime_ns && saved->has_xattrs == has_xattrs &&
         saved->content == content) {
@@ -277,30 +273,26 @@ static enum err write_node(struct writer *writer, const struct copy_node *node)
     saved->azxid = node->attr.azxid;
     saved->ctime_ns = node->attr.ctime_ns;
     saved->has_xattrs = has_xattrs;
-    enum err err = write_records(node, content, has_xattrs, &writer->part);
-    if (err == ERR_OK) {
-        err = end_part(writer, saved, 0);
-    }
-    return err == ERR_OK ? write_pieces(writer, saved, content) : err;
+    TRY(write_records(node, content, has_xattrs, &writer->part));
+    TRY(end_part(writer, saved, 0));
+    return write_pieces(writer, saved, content);
 }
 
 static enum err write_nodes(struct writer *writer, const struct copy *copy)
 {
     struct saved_node *saved = NULL;
     struct saved_node *next = NULL;
-    enum err err = ERR_OK;
     HASH_ITER(hh, writer->file->nodes, saved, next)
     {
-        if (err == ERR_OK && copy_find(copy, saved->ino) == NULL) {
-            err = erase_from(writer, saved, 0);
+        if (copy_find(copy, saved->ino) == NULL) {
+            erase_from(writer, saved, 0);
             saved_free(writer->file, saved);
         }
     }
-    for (const struct copy_node *node = copy->nodes; node != NULL && err == ERR_OK;
-         node = node->hh.next) {
-        err = write_node(writer, node);
+    for (const struct copy_node *node = copy->nodes; node != NULL; node = node->hh.next) {
+        TRY(write_node(writer, node));
     }
-    return err;
+    return ERR_OK;
 }
 
 enum err copy_file_encode(struct copy_file *file, struct copy *copy, const Wire__MirrorHead *head,
@@ -390,8 +382,7 @@ static enum err index_records(struct reader *reader, size_t offset)
     size_t committed_len = 0;
     size_t committed_places = 0;
     struct frame frame;
-    enum err err = ERR_OK;
-    while (err == ERR_OK) {
+    for (;;) {
         struct place place = {.offset = offset};
         Wire__MirrorRecord *record = read_record(reader, &offset, &frame);
         if (record == NULL) {
@@ -405,16 +396,16 @@ static enum err index_records(struct reader *reader, size_t offset)
         } else if (record->body_case == WIRE__MIRROR_RECORD__BODY_PART) {
             place = (struct place){record->part->ino, record->part->number, offset};
             offset += MIN(record->part->bytes, reader->len - offset);
-            err = ARRAY_APPEND(&reader->places, place);
+            ARRAY_APPEND(&reader->places, place);
         } else if (record->body_case == WIRE__MIRROR_RECORD__BODY_NODE &&
                    record->node->attr != NULL) {
             place.ino = record->node->attr->ino;
-            err = ARRAY_APPEND(&reader->places, place);
+            ARRAY_APPEND(&reader->places, place);
         }
         wire_free(&record->base);
     }
-    if (err != ERR_OK || committed_places == 0) {
-        return err != ERR_OK ? err : ERR_CORRUPT;
+    if (committed_places == 0) {
+        return ERR_CORRUPT;
     }
     reader->len = committed_len;
     reader->places.count = committed_places;
@@ -469,11 +460,13 @@ static struct copy_node *add_node(struct reader *reader, uint64_t ino)
     }
     if (reader->copy != NULL) {
         node = copy_put(reader->copy, record->node->attr);
-    } else if ((reader->copy = copy_new(record->node->attr)) != NULL) {
+    } else {
+        reader->copy = copy_new(record->node->attr);
         node = reader->copy->root;
     }
     wire_free(&record->base);
-    return node != NULL && ARRAY_APPEND(&reader->queue, node) == ERR_OK ? node : NULL;
+    ARRAY_APPEND(&reader->queue, node);
+    return node;
 }
 
 static bool read_names(struct reader *reader, struct copy_node *dir, const Wire__MirrorNode *part)
@@ -506,6 +499,7 @@ static bool read_node(struct reader *reader, struct copy_node *node)
         copy_set_content(reader->copy, node,
                          is_good ? content_new(NULL, node->attr.data_bytes, node->attr.mzxid)
                                  : NULL);
+        reader->copy->has_failed |= is_good && node->content == NULL;
     }
     if (is_good && copy_lacks_xattrs(node)) {
         copy_set_xattrs(reader->copy, node, record->node->xattrs, record->node->n_xattrs);

@@ -7,9 +7,6 @@
 static void follow_node(struct copy *shown, const struct copy_node *original)
 {
     struct copy_node *node = copy_put(shown, &original->attr);
-    if (node == NULL) {
-        return;
-    }
     bool has_data = original->content != NULL && original->content->missing == 0;
     copy_set_left_out(shown, node, original->is_left_out);
     copy_set_content(shown, node, has_data ? content_ref(original->content) : NULL);
@@ -56,7 +53,7 @@ void copy_follow(struct copy *shown, struct copy *next,
                  void (*before)(void *arg, const struct copy_node *node), void *arg)
 {
     const struct copy_node *node = NULL;
-    for (node = next->changed; node != NULL && !shown->has_failed; node = node->changed_next) {
+    for (node = next->changed; node != NULL; node = node->changed_next) {
         const struct copy_node *old = before != NULL ? copy_find(shown, node->ino) : NULL;
         if (old != NULL) {
             before(arg, old);
@@ -64,10 +61,10 @@ void copy_follow(struct copy *shown, struct copy *next,
         follow_node(shown, node);
     }
     /* All old names go first. Otherwise two directories that have swapped their places would form a cycle. */
-    for (node = next->changed; node != NULL && !shown->has_failed; node = node->changed_next) {
+    for (node = next->changed; node != NULL; node = node->changed_next) {
         remove_names(shown, node);
     }
-    for (node = next->changed; node != NULL && !shown->has_failed; node = node->changed_next) {
+    for (node = next->changed; node != NULL; node = node->changed_next) {
         add_names(shown, node);
     }
     copy_sweep(shown, before, arg);
@@ -78,16 +75,9 @@ void copy_follow(struct copy *shown, struct copy *next,
 struct copy *copy_clone(struct copy *next)
 {
     struct copy *clone = copy_new(&next->root->attr);
-    if (clone == NULL) {
-        return NULL;
-    }
     for (struct copy_node *node = next->nodes; node != NULL; node = node->hh.next) {
         copy_note_change(next, node, 0, UINT64_MAX);
     }
     copy_follow(clone, next, NULL, NULL);
-    if (clone->has_failed) {
-        copy_free(clone);
-        return NULL;
-    }
     return clone;
 }

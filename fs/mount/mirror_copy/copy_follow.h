@@ -6,7 +6,7 @@
 
 #include "fs/mount/mirror_copy/copy.h"
 
-/* Returns a copy that can follow `next` from now on, or NULL if memory runs out. */
+/* Returns a copy that can follow `next` from now on. */
 struct copy *copy_clone(struct copy *next);
 
 /* Repeats the changes of `next` since the last call or the clone. Calls before() for each node of `shown` that is about

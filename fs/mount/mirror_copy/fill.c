@@ -59,25 +59,22 @@ static void send_call(struct fill *fill, struct copy_node *node, Wire__Request__
         : is_data  ? REQUEST_DATA(at, .offset = position, .bytes_max = chunk_bytes,
                                   .wanted_mzxid = node->attr.mzxid)
                    : REQUEST_XATTRS(at);
-    struct fill_call *call = malloc(sizeof *call);
+    struct fill_call *call = xmalloc(sizeof *call);
     enum err err = ERR_OK;
 
     request->for_mirror = true;
     copy_set_fetched(fill->copy, node, true);
-    if (call != NULL) {
-        *call =
-            (struct fill_call){.fill = fill,
+    *call = (struct fill_call){.fill = fill,
                                .ino = node->ino,
                                .kind = kind,
                                .position = position,
                                .bytes = is_data ? MIN(chunk_bytes, node->attr.data_bytes - position)
                                         : is_listing ? PAGE_BYTES
                                                      : 0};
-        /* The call needs no deadline, because it is canceled when the connection breaks. */
-        call->call = client_call(fill->mount->client, request,
-                                 &(struct call_options){.done = on_answer, .arg = call}, &err);
-    }
-    bool is_sent = call != NULL && call->call != NULL;
+    /* The call needs no deadline, because it is canceled when the connection breaks. */
+    call->call = client_call(fill->mount->client, request,
+                             &(struct call_options){.done = on_answer, .arg = call}, &err);
+    bool is_sent = call->call != NULL;
     if (is_listing) {
         copy_set_needs_listing(fill->copy, node, !is_sent);
     }

@@ -45,18 +45,13 @@ static void log_node(const struct mount *mount, const struct copy_node *node)
     for (; node->names != NULL && depth < DEPTH_MAX; node = node->names->dir) {
         names[depth++] = node->names;
     }
-    enum err err =
-        buffer_printf(&path, "%s%s", mount->options->mountpoint, node->names != NULL ? "/..." : "");
-    while (depth > 0 && err == ERR_OK) {
+    buffer_printf(&path, "%s%s", mount->options->mountpoint, node->names != NULL ? "/..." : "");
+    while (depth > 0) {
         const struct copy_name *name = names[--depth];
-        err = buffer_printf(&path, "/");
-        if (err == ERR_OK) {
-            err = text_escape(&path, name->text, name->len, true /* blanks_too */);
-        }
+        buffer_printf(&path, "/");
+        text_escape(&path, name->text, name->len, true /* blanks_too */);
     }
-    if (err == ERR_OK) {
-        log_warn("mirror", "left_out", "path=%.*s", (int)path.len, (const char *)path.data);
-    }
+    log_warn("mirror", "left_out", "path=%.*s", (int)path.len, (const char *)path.data);
     buffer_done(&path);
 }
 

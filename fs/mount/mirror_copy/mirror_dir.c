@@ -47,11 +47,9 @@ struct mirror_dir {
 
 static bool is_below(const char *path, const char *mountpoint)
 {
-    char *real = realpath(path, NULL);
-    bool is_within = real != NULL && path_is_within((const uint8_t *)real, strlen(real), mountpoint,
-                                                    strlen(mountpoint));
-    free(real);
-    return is_within;
+    char real[PATH_MAX];
+    return realpath(path, real) != NULL &&
+           path_is_within(real, strlen(real), mountpoint, strlen(mountpoint));
 }
 
 static bool wait_for_lock(int fd)
@@ -113,10 +111,7 @@ static bool is_fault_of_disk(int number)
 enum err mirror_dir_open(const char *path, const char *mountpoint, bool is_required,
                          struct mirror_dir **out, struct buffer *error)
 {
-    struct mirror_dir *dir = malloc(sizeof *dir);
-    if (dir == NULL) {
-        return ERR_MEMORY;
-    }
+    struct mirror_dir *dir = xmalloc(sizeof *dir);
     *dir = (struct mirror_dir){.path = path, .mountpoint = mountpoint, .fd = -1};
     const char *reason = open_path(dir);
     is_required = is_required && (reason == NULL || !is_fault_of_disk(errno));
@@ -124,7 +119,7 @@ enum err mirror_dir_open(const char *path, const char *mountpoint, bool is_requi
         reason = "another mount is using it; give each mount its own directory";
     }
     if (is_required && reason != NULL) {
-        (void)buffer_printf(error, "cannot keep the mirror in '%s': %s", path, reason);
+        buffer_printf(error, "cannot keep the mirror in '%s': %s", path, reason);
         mirror_dir_close(dir);
         return ERR_CONFIG;
     }
@@ -159,7 +154,7 @@ int mirror_dir_load(struct mirror_dir *dir, struct buffer *out)
     }
     dir->file = status;
     size_t end = out->len + (size_t)status.st_size;
-    if (end > out->len && buffer_reserve(out, end - out->len) == NULL) {
+    if (!buffer_try_reserve(out, end - out->len)) {
         return disk_close(fd, ENOMEM);
     }
     /* A read error ends the file early. The part before it might still hold a complete state. */

@@ -32,11 +32,8 @@ enum err saver_init(struct saver *saver, struct mount *mount, const char *key, b
                        .file = {.with_private = options->mirror_private,
                                 .is_private = options->show_mode && (options->mode & 055u) != 055u},
                        .durable_ns = clock_realtime_ns(),
-                       .subtree = strdup(options->subtree)};
+                       .subtree = xstrdup(options->subtree)};
     (void)snprintf(saver->key, sizeof saver->key, "%s", key);
-    if (saver->subtree == NULL) {
-        return ERR_MEMORY;
-    }
     return mirror_dir_open(options->mirror, options->mountpoint, is_required, &saver->dir, error);
 }
 

@@ -323,10 +323,7 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
 enum err content_fetch(struct mount *mount, struct inode *inode, struct fetch_waiter *waiter)
 {
     bool is_first = inode->fetch == NULL;
-    struct fetch *fetch = is_first ? malloc(sizeof *fetch) : inode->fetch;
-    if (fetch == NULL) {
-        return ERR_MEMORY;
-    }
+    struct fetch *fetch = is_first ? xmalloc(sizeof *fetch) : inode->fetch;
     if (is_first) {
         *fetch = (struct fetch){.mount = mount, .inode = inode, .window = 1};
     }

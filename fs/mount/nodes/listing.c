@@ -44,10 +44,7 @@ enum err listing_keep(struct mount *mount, struct inode *inode, uint64_t from,
     for (size_t i = 0; i < answer->n_entries; i++) {
         bytes += sizeof(struct listing_entry) + answer->entries[i]->name.len + 1;
     }
-    struct listing *listing = malloc(bytes);
-    if (listing == NULL) {
-        return ERR_MEMORY;
-    }
+    struct listing *listing = xmalloc(bytes);
     *listing = (struct listing){.dir = inode,
                                 .from = from,
                                 .grant = answer->grant,

@@ -38,8 +38,7 @@ struct listing {
 /* True if every entry in the answer to a ChildrenRead has attributes and a name that the kernel accepts. */
 bool listing_is_well_formed(const Wire__Answer *answer);
 
-/* Stores the answer to a ChildrenRead that started at cookie `from`, replacing the previous page. Fails with
- * ERR_MEMORY, or with ERR_MALFORMED if listing_is_well_formed is false. */
+/* Stores the answer to a ChildrenRead that started at cookie `from`, replacing the previous page. Fails with ERR_MALFORMED if listing_is_well_formed is false. */
 enum err listing_keep(struct mount *mount, struct inode *inode, uint64_t from,
                       const Wire__Answer *answer);
 void listing_drop(struct mount *mount, struct inode *inode);

@@ -175,18 +175,19 @@ static void on_drop_timer(struct mount *mount)
 
 /* ---- calls in flight ---- */
 
-/* Returns NULL if the call must wait for others, or if memory runs out. */
+/* Returns NULL if the call must wait for others. */
 static struct request *request_new(struct mount *mount, uint64_t bytes)
 {
     struct prefetches *prefetches = mount->prefetches;
     bool has_room = prefetches->calls < PREFETCH_CALLS_MAX &&
                     prefetches->call_bytes + bytes <= prefetches->window_bytes;
-    struct request *request = has_room ? malloc(sizeof *request) : NULL;
-    if (request != NULL) {
-        *request = (struct request){.mount = mount, .bytes = bytes, .sent_ms = uv_now(mount->loop)};
-        prefetches->calls++;
-        prefetches->call_bytes += bytes;
+    if (!has_room) {
+        return NULL;
     }
+    struct request *request = xmalloc(sizeof *request);
+    *request = (struct request){.mount = mount, .bytes = bytes, .sent_ms = uv_now(mount->loop)};
+    prefetches->calls++;
+    prefetches->call_bytes += bytes;
     return request;
 }
 
@@ -215,10 +216,7 @@ static bool keep_child(struct prefetch *prefetch, const Wire__Entry *entry, uint
         return false;
     }
     hold(mount, child);
-    if (ARRAY_APPEND(&prefetch->children, child) != ERR_OK) {
-        release(mount, child);
-        return false;
-    }
+    ARRAY_APPEND(&prefetch->children, child);
     return names_learn_listed(mount, prefetch->dir, entry->name.data, entry->name.len, child->ino);
 }
 
@@ -480,10 +478,7 @@ struct prefetch *prefetch_of(struct mount *mount, struct inode *dir, struct call
     }
     struct prefetch *prefetch = dir->ahead.prefetch;
     if (prefetch == NULL) {
-        prefetch = malloc(sizeof *prefetch);
-        if (prefetch == NULL) {
-            return NULL;
-        }
+        prefetch = xmalloc(sizeof *prefetch);
         *prefetch = (struct prefetch){
             .mount = mount, .dir = dir, .until_ms = uv_now(mount->loop) + KEEP_MS};
         hold(mount, dir);

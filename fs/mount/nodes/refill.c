@@ -99,16 +99,12 @@ static struct refill *refill_of(struct mount *mount, uint64_t dir, ProtobufCBina
     if (HASH_COUNT(mount->refills->table) >= REFILLS_MAX) {
         make_room(mount->refills);
     }
-    if (HASH_COUNT(mount->refills->table) >= REFILLS_MAX ||
-        (refill = malloc(sizeof *refill)) == NULL) {
+    if (HASH_COUNT(mount->refills->table) >= REFILLS_MAX) {
         return NULL;
     }
+    refill = xmalloc(sizeof *refill);
     *refill = (struct refill){.mount = mount, .name_len = name.len, .key = key};
     HASH_ADD_KEYPTR(hh, mount->refills->table, &refill->key, key_len, refill);
-    if (refill->hh.tbl == NULL) {
-        free(refill);
-        return NULL;
-    }
     return refill;
 }
 
@@ -206,7 +202,8 @@ void refill_acl(struct mount *mount, struct inode *inode)
 {
     bool is_used = inode->is_wanted || inode->nlookup[FACE_DIR] > 0;
     if (is_used && inode->attr.has_xattrs && !inode->xattrs.is_due && is_followed(mount) &&
-        !xattr_cache_has_acl(inode) && ARRAY_APPEND(&mount->refills->acls, inode->ino) == ERR_OK) {
+        !xattr_cache_has_acl(inode)) {
+        ARRAY_APPEND(&mount->refills->acls, inode->ino);
         inode->xattrs.is_due = true;
         timer_start(mount, &mount->refills->timer, TICK_MS, on_timer);
     }

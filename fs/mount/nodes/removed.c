@@ -105,10 +105,7 @@ static bool note_gone(struct mount *mount, struct inode *inode)
     if (!has_data || inode->nlookup[FACE_FILE] == 0 || inode->awaits_copy) {
         return false;
     }
-    struct removed *removed = malloc(sizeof *removed);
-    if (removed == NULL) {
-        return false;
-    }
+    struct removed *removed = xmalloc(sizeof *removed);
     uint64_t due_ms = uv_now(mount->loop) + PAUSE_MS;
     *removed = (struct removed){.mount = mount,
                                 .inode = inode,

@@ -22,12 +22,14 @@ typedef enum err value_fn(struct source node, struct buffer *out);
 
 static enum err write_number(uint64_t number, struct buffer *out)
 {
-    return buffer_printf(out, "%" PRIu64, number);
+    buffer_printf(out, "%" PRIu64, number);
+    return ERR_OK;
 }
 
 static enum err write_text(ProtobufCBinaryData text, struct buffer *out)
 {
-    return text.len == 0 ? ERR_XATTR_NONE : buffer_append(out, text.data, text.len);
+    buffer_append(out, text.data, text.len);
+    return text.len == 0 ? ERR_XATTR_NONE : ERR_OK;
 }
 
 #define NUMBER_VALUE(field)                                               \
@@ -46,7 +48,8 @@ NUMBER_VALUE(children)
 
 static enum err value_kind(struct source node, struct buffer *out)
 {
-    return buffer_printf(out, "%s", word_of_kind(node.attr->kind));
+    buffer_printf(out, "%s", word_of_kind(node.attr->kind));
+    return ERR_OK;
 }
 
 /* Writes the node's lifetime. For a directory, this is the lifetime of the nodes created in it. Container and TTL nodes
@@ -55,16 +58,19 @@ static enum err value_lifetime(struct source node, struct buffer *out)
 {
     const Wire__Attr *attr = node.attr;
     if (attr->container) {
-        return buffer_printf(out, "container");
+        buffer_printf(out, "container");
+        return ERR_OK;
     }
     if (attr->ttl_ms != 0) {
-        return buffer_printf(out, "ttl %llu", (unsigned long long)attr->ttl_ms);
+        buffer_printf(out, "ttl %llu", (unsigned long long)attr->ttl_ms);
+        return ERR_OK;
     }
     bool is_ephemeral = attr->lifetime == WIRE__LIFETIME__LIFETIME_PERSISTENT && attr->owner != 0 &&
                         attr->kind != WIRE__KIND__KIND_DIR;
-    return buffer_printf(
+    buffer_printf(
         out, "%s",
         word_of_lifetime(is_ephemeral ? WIRE__LIFETIME__LIFETIME_SESSION : wire_lifetime(attr)));
+    return ERR_OK;
 }
 
 static enum err value_holder(struct source node, struct buffer *out)
@@ -83,9 +89,9 @@ static enum err value_writer(struct source node, struct buffer *out)
         return ERR_XATTR_NONE;
     }
     (void)strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &date);
-    enum err err =
-        buffer_printf(out, "%s.%03uZ ", text, (unsigned)(asked->written_ns / 1000000 % 1000));
-    return err == ERR_OK ? buffer_append(out, asked->writer.data, asked->writer.len) : err;
+    buffer_printf(out, "%s.%03uZ ", text, (unsigned)(asked->written_ns / 1000000 % 1000));
+    buffer_append(out, asked->writer.data, asked->writer.len);
+    return ERR_OK;
 }
 
 /* The root has no name, so it lacks this attribute. */
@@ -98,12 +104,14 @@ static enum err value_acl(struct source node, struct buffer *out)
 {
     const ProtobufCBinaryData acl = node.asked->effective_acl;
 
-    return acl_print(acl.data, acl.len, out);
+    acl_print(acl.data, acl.len, out);
+    return ERR_OK;
 }
 
 static enum err value_stored_acl(struct source node, struct buffer *out)
 {
-    return acl_print(node.asked->acl.data, node.asked->acl.len, out);
+    acl_print(node.asked->acl.data, node.asked->acl.len, out);
+    return ERR_OK;
 }
 
 /* A limit is shown only on the directory that has the quota. */
@@ -123,12 +131,13 @@ static enum err value_quota_bytes(struct source node, struct buffer *out)
     return write_limit(node, node.asked->quota != NULL ? node.asked->quota->bytes_max : 0, out);
 }
 
-static enum err write_usage(const char *what, uint64_t used, uint64_t limit, struct buffer *out)
+static void write_usage(const char *what, uint64_t used, uint64_t limit, struct buffer *out)
 {
     if (limit == 0) {
-        return buffer_printf(out, "%s %" PRIu64 " -\n", what, used);
+        buffer_printf(out, "%s %" PRIu64 " -\n", what, used);
+        return;
     }
-    return buffer_printf(out, "%s %" PRIu64 " %" PRIu64 "\n", what, used, limit);
+    buffer_printf(out, "%s %" PRIu64 " %" PRIu64 "\n", what, used, limit);
 }
 
 /* Writes the usage and the limits of the nearest quota. That quota is set on this directory or on an ancestor. */
@@ -138,8 +147,9 @@ static enum err value_quota(struct source node, struct buffer *out)
     if (quota == NULL) {
         return ERR_XATTR_NONE;
     }
-    enum err err = write_usage("nodes", quota->nodes, quota->nodes_max, out);
-    return err != ERR_OK ? err : write_usage("bytes", quota->bytes, quota->bytes_max, out);
+    write_usage("nodes", quota->nodes, quota->nodes_max, out);
+    write_usage("bytes", quota->bytes, quota->bytes_max, out);
+    return ERR_OK;
 }
 
 /* Writes the fence of the lock that is currently held. A directory or an ephemeral node can itself serve as a lock. So
@@ -194,20 +204,15 @@ static const struct virtual_value *find(const char *name)
 
 static enum err write_all(struct source node, struct buffer *out)
 {
-    struct buffer value = {0};
-    enum err err = ERR_OK;
-    for (size_t i = 0; i < VALUE_COUNT && err == ERR_OK; i++) {
+    AUTO(buffer_done) struct buffer value = {0};
+    for (size_t i = 0; i < VALUE_COUNT; i++) {
         buffer_clear(&value);
-        err = values[i].is_lines ? ERR_XATTR_NONE : values[i].write(node, &value);
-        if (err == ERR_OK) {
-            err = buffer_printf(out, "%s %.*s\n", values[i].name, (int)value.len,
-                                (const char *)value.data);
-        } else if (err == ERR_XATTR_NONE) {
-            err = ERR_OK;
+        if (!values[i].is_lines && values[i].write(node, &value) == ERR_OK) {
+            buffer_printf(out, "%s %.*s\n", values[i].name, (int)value.len,
+                          (const char *)value.data);
         }
     }
-    buffer_done(&value);
-    return err;
+    return ERR_OK;
 }
 
 bool virtual_is_name(const char *name)

@@ -28,7 +28,6 @@ bool virtual_is_known(const char *name);
 bool virtual_needs_replica(const char *name);
 
 /* Appends the value of the virtual attribute `name`, which must be a known name. `asked` is the answer to an
- * XattrsRead, or NULL if the attribute does not need one. Fails with ERR_XATTR_NONE if this node lacks the attribute,
- * or with ERR_MEMORY. */
+ * XattrsRead, or NULL if the attribute does not need one. Fails with ERR_XATTR_NONE if this node lacks the attribute. */
 enum err virtual_write(const char *name, const Wire__Attr *attr, const Wire__Answer *asked,
                        struct buffer *out);

@@ -43,7 +43,7 @@ bool open_is_shut_out(const struct open_task *open)
         wanted |= handle_executes(flags) ? X_OK : R_OK;
     }
     struct caller *caller = task_read_caller(task->req);
-    bool is_out = caller != NULL && !caller_is_squashed(caller) && !caller->is_capable_elsewhere &&
+    bool is_out = !caller_is_squashed(caller) && !caller->is_capable_elsewhere &&
                   (wanted & ~granted_at_most(task, caller)) != 0;
     caller_unref(caller);
     return is_out && !retry_is_impossible(task);

@@ -72,7 +72,8 @@ static enum open_sharing avoid_kinode(struct open_task *open, struct kinode *kin
     }
     /* All writers share one kinode, so a retry would lead a writer back to it. */
     bool is_for_writers = purpose != FOR_READING && kinode->writers > 0;
-    if (!is_for_writers && second_try == SECOND_TRY_LEFT && retry_ask(task, purpose)) {
+    if (!is_for_writers && second_try == SECOND_TRY_LEFT) {
+        retry_ask(task, purpose);
         return OPEN_IS_RETRIED;
     }
     /* A reader can use this kinode if the open has been retried with a new lookup. That lookup chose the kinode while

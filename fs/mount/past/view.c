@@ -149,11 +149,7 @@ static void open_answered(struct task *task, enum err err, const Wire__Answer *a
     if (!view_task_accept(task, err, answer)) {
         return;
     }
-    struct view_file *file = malloc(sizeof *file);
-    if (file == NULL) {
-        task_fail(task, ERR_MEMORY);
-        return;
-    }
+    struct view_file *file = xmalloc(sizeof *file);
     *file = (struct view_file){.node = view_of(task)->node,
                                .caller = task->mount->names_callers ? caller_ref(task_caller(task))
                                                                     : NULL};

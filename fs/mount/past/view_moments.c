@@ -65,14 +65,11 @@ static void path_answered(struct task *task, enum err err, const Wire__Answer *a
     if (err == ERR_STALE || (err == ERR_OK && (!answer->histories || answer->name.len == 0))) {
         err = ERR_NO_HISTORY;
     }
-    if (err == ERR_OK) {
-        err = buffer_printf(&view->path, "%.*s", (int)answer->name.len,
-                            (const char *)answer->name.data);
-    }
     if (err != ERR_OK) {
         task_fail(task, err);
         return;
     }
+    buffer_printf(&view->path, "%.*s", (int)answer->name.len, (const char *)answer->name.data);
     task_call(
         task,
         REQUEST_HISTORY_READ(AT_PATH(view->path.data, view->path.len), .time_ns = view->time_ns),

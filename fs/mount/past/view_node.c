@@ -72,12 +72,10 @@ static struct view_node *node_new(const struct view_key *key, const char *name, 
 {
     size_t name_bytes = strlen(name) + 1;
     size_t path_bytes = strlen(path) + 1;
-    struct view_node *node = calloc(1, sizeof *node + name_bytes + path_bytes);
-    if (node != NULL) {
-        node->key = *key;
-        memcpy(node->text, name, name_bytes);
-        node->path = memcpy(node->text + name_bytes, path, path_bytes);
-    }
+    struct view_node *node = xcalloc(1, sizeof *node + name_bytes + path_bytes);
+    node->key = *key;
+    memcpy(node->text, name, name_bytes);
+    node->path = memcpy(node->text + name_bytes, path, path_bytes);
     return node;
 }
 
@@ -89,14 +87,7 @@ static bool add(struct mount *mount, struct view_node *node)
     }
     node->nodeid = kinode_temporary_nodeid(mount) | 1;
     HASH_ADD(by_nodeid, nodes->by_nodeid, nodeid, sizeof node->nodeid, node);
-    if (node->by_nodeid.tbl == NULL) {
-        return false;
-    }
     HASH_ADD(by_key, nodes->by_key, key, key_bytes_of(node), node);
-    if (node->by_key.tbl == NULL) {
-        HASH_DELETE(by_nodeid, nodes->by_nodeid, node);
-        return false;
-    }
     nodes->bytes += bytes_of(node);
     DL_APPEND(nodes->unreferenced, node);
     node->parent = view_node_get(mount, node->key.parent);
@@ -126,9 +117,6 @@ struct view_node *view_node_look_up(struct mount *mount, const struct view_key *
 {
     struct view_node *made = node_new(key, name, path);
     struct view_node *node = NULL;
-    if (made == NULL) {
-        return NULL;
-    }
     HASH_FIND(by_key, mount->view_nodes->by_key, &made->key, key_bytes_of(made), node);
     if (node == NULL && add(mount, made)) {
         node = made;

@@ -66,7 +66,7 @@ struct view_nodes {
 void view_nodes_done(struct view_nodes *nodes);
 
 /* Finds or adds a node and raises its lookup count. If the parent is in the view, the caller must hold a reference to
- * the parent. Returns NULL if memory runs out, or if the table is full of referenced nodes. */
+ * the parent. Returns NULL if the table is full of referenced nodes. */
 struct view_node *view_node_look_up(struct mount *mount, const struct view_key *key,
                                     const char *name, const char *path);
 

@@ -12,17 +12,18 @@
 
 /* Sets view->path to the path of a child. For DATA_NAME, the file that shows a directory's data, the result is the path
  * of the directory itself. */
-static enum err set_child_path(struct view_task *view, const char *name)
+static void set_child_path(struct view_task *view, const char *name)
 {
     const char *dir = view->node->path;
     buffer_clear(&view->path);
     if (strcmp(name, DATA_NAME) == 0) {
-        return buffer_printf(&view->path, "%s", dir);
+        buffer_printf(&view->path, "%s", dir);
+        return;
     }
-    return buffer_printf(&view->path, "%s/%s", dir[1] != '\0' ? dir : "", name);
+    buffer_printf(&view->path, "%s/%s", dir[1] != '\0' ? dir : "", name);
 }
 
-/* Raises the lookup count of a child and fills in its entry. Returns false if memory runs out. */
+/* Raises the lookup count of a child and fills in its entry. Returns false if the table of nodes is full. */
 static bool fill_child(struct view_task *view, const char *name, const Wire__Attr *attr,
                        struct fuse_entry_param *out)
 {
@@ -33,8 +34,8 @@ static bool fill_child(struct view_task *view, const char *name, const Wire__Att
         .face = strcmp(name, DATA_NAME) == 0 ? FACE_FILE : inode_face(attr),
         .kind = VIEW_PAST,
     };
-    return set_child_path(view, name) == ERR_OK &&
-           view_fill_entry(view, &key, name, (const char *)view->path.data, attr, out);
+    set_child_path(view, name);
+    return view_fill_entry(view, &key, name, (const char *)view->path.data, attr, out);
 }
 
 /* ---- lookup ---- */
@@ -80,11 +81,7 @@ static void child_answered(struct task *task, enum err err, const Wire__Answer *
 
 void view_past_look_up(struct view_task *view)
 {
-    enum err err = set_child_path(view, view->name);
-    if (err != ERR_OK) {
-        task_fail(&view->task, err);
-        return;
-    }
+    set_child_path(view, view->name);
     task_call(&view->task,
               REQUEST_LOOKUP(AT_PAST(view->path.data, view->path.len, view->node->key.zxid)),
               strcmp(view->name, DATA_NAME) == 0 ? data_answered : child_answered);

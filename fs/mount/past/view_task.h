@@ -41,7 +41,7 @@ static inline struct view_task *view_of(struct task *task)
 /* The address of a VIEW_PAST node, for the macros of request.h. */
 #define AT_VIEW(node) AT_PAST((node)->path, strlen((node)->path), (node)->key.zxid)
 
-/* Creates the task for a request about a node, which need not be in the view. On failure, replies with ESTALE or ENOMEM
+/* Creates the task for a request about a node, which need not be in the view. If the view has forgotten the node, replies with ESTALE
  * and returns NULL. */
 struct view_task *view_task_new(fuse_req_t req, fuse_ino_t nodeid, const char *name);
 
@@ -59,7 +59,7 @@ struct stat view_stat(const struct mount *mount, const struct view_node *node,
                       const Wire__Attr *attr);
 
 /* Finds or adds a child of the task's node, raises its lookup count and fills in its entry. `attr` has the same meaning
- * as in view_stat. Returns false if memory runs out or the table of nodes is full. */
+ * as in view_stat. Returns false if the table of nodes is full. */
 bool view_fill_entry(struct view_task *view, const struct view_key *key, const char *name,
                      const char *path, const Wire__Attr *attr, struct fuse_entry_param *out);
 

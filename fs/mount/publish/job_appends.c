@@ -22,8 +22,8 @@ void job_appends_note(struct job_appends *appends, size_t len, bool is_of_job)
     }
     if (count > 0 && appends->spans.items[count - 1].end == span.start) {
         appends->spans.items[count - 1].end = span.end;
-    } else if (ARRAY_APPEND(&appends->spans, span) != ERR_OK) {
-        appends->is_unknown = true;
+    } else {
+        ARRAY_APPEND(&appends->spans, span);
     }
 }
 

@@ -42,22 +42,17 @@ void unnamed_free(struct unnamed *unnamed)
 enum err unnamed_new(struct mount *mount, const Wire__Attr *attr, struct inode **out)
 {
     Wire__Attr numbered = *attr;
-    struct unnamed *unnamed = calloc(1, sizeof *unnamed);
     numbered.ino = kinode_temporary_nodeid(mount) >> 1;
-    struct inode *inode =
-        unnamed != NULL ? inode_take(mount, &numbered, 0 /* no promise */, true /* make */) : NULL;
+    struct inode *inode = inode_take(mount, &numbered, 0 /* no promise */, true /* make */);
     if (inode == NULL) {
-        free(unnamed);
         return ERR_MEMORY;
     }
     inode->gone = true;
     inode_ref(inode);
     enum err err = publish_set_length(mount, inode, 0);
     if (err == ERR_OK) {
-        inode->publish->unnamed = unnamed;
+        inode->publish->unnamed = xcalloc(1, sizeof *inode->publish->unnamed);
         *out = inode;
-    } else {
-        free(unnamed);
     }
     inode_unref(mount, inode);
     return err;
@@ -161,25 +156,18 @@ const Wire__XattrOp *unnamed_xattr(const struct inode *inode, size_t n)
     return n < unnamed->xattr_count ? unnamed->xattrs[n] : NULL;
 }
 
-static enum err xattr_add(struct unnamed *unnamed, const char *name, const void *value, size_t len)
+static void xattr_add(struct unnamed *unnamed, const char *name, const void *value, size_t len)
 {
-    Wire__XattrOp **xattrs = realloc(unnamed->xattrs, (unnamed->xattr_count + 1) * sizeof *xattrs);
-    if (xattrs == NULL) {
-        return ERR_MEMORY;
-    }
-    unnamed->xattrs = xattrs;
+    unnamed->xattrs =
+        xreallocarray(unnamed->xattrs, unnamed->xattr_count + 1, sizeof(Wire__XattrOp *));
     size_t name_len = strlen(name);
-    Wire__XattrOp *xattr = malloc(sizeof *xattr + name_len + len);
-    if (xattr == NULL) {
-        return ERR_MEMORY;
-    }
+    Wire__XattrOp *xattr = xmalloc(sizeof *xattr + name_len + len);
     void *value_copy = mempcpy(xattr + 1, name, name_len);
     memcpy(value_copy, value, len);
     *xattr = *WIRE(XattrOp, xattr_op, .name = wire_bytes(xattr + 1, name_len),
                    .value = wire_bytes(value_copy, len));
-    xattrs[unnamed->xattr_count++] = xattr;
+    unnamed->xattrs[unnamed->xattr_count++] = xattr;
     unnamed->xattr_bytes += name_len + len;
-    return ERR_OK;
 }
 
 enum err unnamed_set_xattr(const struct inode *inode, const char *name, const void *value,
@@ -198,11 +186,13 @@ enum err unnamed_set_xattr(const struct inode *inode, const char *name, const vo
     if (value != NULL && unnamed->xattr_bytes - old_bytes + strlen(name) + len > XATTRS_BYTES_MAX) {
         return ERR_XATTRS_FULL;
     }
-    enum err err = value != NULL ? xattr_add(unnamed, name, value, len) : ERR_OK;
-    if (err == ERR_OK && exists) {
+    if (value != NULL) {
+        xattr_add(unnamed, name, value, len);
+    }
+    if (exists) {
         unnamed->xattr_bytes -= old_bytes;
         free(unnamed->xattrs[at]);
         unnamed->xattrs[at] = unnamed->xattrs[--unnamed->xattr_count];
     }
-    return err;
+    return ERR_OK;
 }

@@ -20,8 +20,7 @@
 struct publish;
 struct unnamed;
 
-/* Creates an unnamed file with the mode, owner and group of `attr`. No reference is taken on *out. Fails with
- * ERR_MEMORY. */
+/* Creates an unnamed file with the mode, owner and group of `attr`. No reference is taken on *out. Fails with ERR_MEMORY if the handover memory is full. */
 enum err unnamed_new(struct mount *mount, const Wire__Attr *attr, struct inode **out);
 
 /* True if the inode is an O_TMPFILE file that has no name yet. */
@@ -37,7 +36,7 @@ void unnamed_forgotten(struct mount *mount, uint64_t nodeid);
 /* Returns the n-th extended attribute, or NULL after the last. */
 const Wire__XattrOp *unnamed_xattr(const struct inode *inode, size_t n);
 /* Sets an extended attribute, or removes it if `value` is NULL. Fails with ERR_BUSY while the file is being linked, or
- * with ERR_XATTR_NONE, ERR_XATTRS_FULL or ERR_MEMORY. */
+ * with ERR_XATTR_NONE or ERR_XATTRS_FULL. */
 enum err unnamed_set_xattr(const struct inode *inode, const char *name, const void *value,
                            size_t len);
 

@@ -7,7 +7,7 @@
 
 #include "fs/mount/nodes/name_cache.h"
 
-/* Saves the walks and the lent names. Call just before this process exits. Saves nothing if memory runs out. */
+/* Saves the walks and the lent names. Call just before this process exits. */
 void inherited_save(struct mount *mount);
 
 /* Restores them. Call when the inodes have their current attributes, and before the first request. A crash saves nothing, so

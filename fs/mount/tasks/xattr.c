@@ -39,13 +39,12 @@ static bool is_hidden(fuse_req_t req, const void *name, size_t len)
            !task_is_capable(req, CAP_SYS_ADMIN);
 }
 
-enum err xattr_list_add(fuse_req_t req, struct buffer *list, const void *name, size_t len)
+void xattr_list_add(fuse_req_t req, struct buffer *list, const void *name, size_t len)
 {
-    if (is_hidden(req, name, len)) {
-        return ERR_OK;
+    if (!is_hidden(req, name, len)) {
+        buffer_append(list, name, len);
+        buffer_append_u8(list, 0);
     }
-    enum err err = buffer_append(list, name, len);
-    return err == ERR_OK ? buffer_append_u8(list, 0) : err;
 }
 
 static bool is_named(const Wire__Xattr *xattr, const char *name)
@@ -56,15 +55,15 @@ static bool is_named(const Wire__Xattr *xattr, const char *name)
 enum err xattr_write(fuse_req_t req, const char *name, const Wire__Answer *answer,
                      bool has_capability, struct buffer *out)
 {
-    enum err err = ERR_OK;
-    for (size_t i = 0; answer != NULL && i < answer->n_xattrs && err == ERR_OK; i++) {
+    for (size_t i = 0; answer != NULL && i < answer->n_xattrs; i++) {
         const Wire__Xattr *xattr = answer->xattrs[i];
         bool is_shown = has_capability || !is_named(xattr, XATTR_CAPABILITY);
         if (is_shown && name[0] == '\0') {
-            err = xattr_list_add(req, out, xattr->name.data, xattr->name.len);
+            xattr_list_add(req, out, xattr->name.data, xattr->name.len);
         } else if (is_shown && is_named(xattr, name)) {
-            return buffer_append(out, xattr->value.data, xattr->value.len);
+            buffer_append(out, xattr->value.data, xattr->value.len);
+            return ERR_OK;
         }
     }
-    return name[0] == '\0' ? err : ERR_XATTR_NONE;
+    return name[0] == '\0' ? ERR_OK : ERR_XATTR_NONE;
 }

@@ -22,10 +22,10 @@ enum err xattr_check_name(const char *name);
  * of the caller's buffer. A size of 0 requests only the length. */
 void xattr_reply(fuse_req_t req, size_t size, enum err err, struct buffer *value);
 
-/* Appends a name and its NUL to a list, unless the name is hidden from the caller. Fails with ERR_MEMORY. */
-enum err xattr_list_add(fuse_req_t req, struct buffer *list, const void *name, size_t len);
+/* Appends a name and its NUL to a list, unless the name is hidden from the caller. */
+void xattr_list_add(fuse_req_t req, struct buffer *list, const void *name, size_t len);
 
 /* Appends the value of one attribute of an XattrsRead, or the list if `name` is empty. `answer` may be NULL. The file's
- * capabilities count only with `has_capability`. Fails with ERR_XATTR_NONE or ERR_MEMORY. */
+ * capabilities count only with `has_capability`. Fails with ERR_XATTR_NONE. */
 enum err xattr_write(fuse_req_t req, const char *name, const Wire__Answer *answer,
                      bool has_capability, struct buffer *out);

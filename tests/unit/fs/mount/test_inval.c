@@ -48,7 +48,7 @@ int fuse_lowlevel_notify_inval_inode(struct fuse_session *se, fuse_ino_t ino, of
 /* Queues an invalidation, and waits until the kernel has seen it. */
 static void invalidate(uint64_t nodeid)
 {
-    assert_int_equal(inval_inode(inval, nodeid, false), ERR_OK);
+    inval_inode(inval, nodeid, false);
     (void)pthread_mutex_lock(&mutex);
     while (attempts[nodeid] == 0) {
         (void)pthread_cond_wait(&changed, &mutex);
@@ -93,7 +93,7 @@ static int setup(void **state)
     memset(attempts, 0, sizeof attempts);
     is_slow = true;
     assert_int_equal(uv_loop_init(&loop), 0);
-    assert_int_equal(inval_new(&loop, NULL, on_progress, NULL, &inval), ERR_OK);
+    inval = inval_new(&loop, NULL, on_progress, NULL);
     return 0;
 }
 
@@ -111,7 +111,7 @@ FIXTURE(void, setup, teardown);
 
 TEST_F(an_inode_that_the_kernel_does_not_know_yet_is_retried)
 {
-    assert_int_equal(inval_inode(inval, UNKNOWN, false), ERR_OK);
+    inval_inode(inval, UNKNOWN, false);
     assert_true(inval_inode_waits(inval, UNKNOWN));
     assert_false(inval_inode_waits(inval, SLOW));
     run_until_done(1);
@@ -136,7 +136,7 @@ TEST_F(a_forgotten_node_that_waits_for_a_retry_delays_no_answer)
 TEST_F(a_forgotten_node_that_waits_for_its_turn_is_not_tried)
 {
     invalidate(SLOW);
-    assert_int_equal(inval_inode(inval, UNKNOWN, false), ERR_OK);
+    inval_inode(inval, UNKNOWN, false);
     inval_inode_forget(inval, UNKNOWN);
     finish_slow();
     run_until_done(inval_inodes_queued(inval));

@@ -241,7 +241,7 @@ TEST(help_is_at_most_80_columns_wide)
 {
     struct buffer help = {0};
 
-    assert_int_equal(mount_options_help(&help), ERR_OK);
+    mount_options_help(&help);
     const char *line = (const char *)help.data;
     while (*line != '\0') {
         size_t len = strcspn(line, "\n");
