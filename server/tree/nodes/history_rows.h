@@ -135,6 +135,8 @@ bool past_has_path(struct tree *tree, const struct history *history, const struc
 bool past_load_child(struct tree *tree, const struct node_attr *dir, struct node_name name,
                      struct node *out);
 
+/* ---- nodes/history_present.c ---- */
+
 /* Checks that a caller who may read this node of the past may also have its data. If the node, or the node that has its
  * path now, still begins with that data, the caller needs today's permission too. Fails with ERR_ACCESS_NOW if not.
  * Always passes for a node of the present. Uses no place of tree->scratch. */

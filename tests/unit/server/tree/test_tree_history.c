@@ -502,7 +502,15 @@ static void count_seek(void *context, const void *from, size_t from_len, size_t 
     real_kv.scan(context, from, from_len, prefix_len, each, arg);
 }
 
-TEST_F(lookups_in_the_past_share_the_seeks_for_their_directories)
+static bool count_name(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
+                       const struct node_attr *attr)
+{
+    (void)name, (void)name_len, (void)cookie, (void)same, (void)attr;
+    ++*(size_t *)arg;
+    return true;
+}
+
+TEST_F(lookups_and_listings_of_removed_files_seek_once_for_each)
 {
     const struct tree_identity trusted = {.trusted = true};
     struct node_attr attr;
@@ -526,8 +534,16 @@ TEST_F(lookups_in_the_past_share_the_seeks_for_their_directories)
             .path = (const uint8_t *)path, .path_len = strlen(path), .zxid = old};
         assert_ok(tree_lookup(TREE, &at, &trusted, &attr, /* parent */ NULL));
     }
-    TREE->kv = real_kv;
     assert_in_range(seeks, 100, 200);
+    seeks = 0;
+    uint64_t cookie = 0;
+    size_t names = 0;
+    const struct tree_address dir = {.path = (const uint8_t *)"/h/a/b", .path_len = 6, .zxid = old};
+    assert_ok(tree_lookup(TREE, &dir, &trusted, &attr, /* parent */ NULL));
+    assert_true(tree_past_children(TREE, &attr, &cookie, count_name, &names));
+    TREE->kv = real_kv;
+    assert_int_equal(names, 100);
+    assert_in_range(seeks, 100, 110);
 }
 
 TEST_F(readers_of_different_versions_each_search_the_journal_once)
