@@ -163,15 +163,11 @@ char *exchange_read_line(struct exchange *exchange)
 
 bool exchange_write_line(struct exchange *exchange, const char *word, const char *rest)
 {
-    struct buffer line = {0};
-    struct buffer out = {0};
-    bool is_sent = buffer_printf(&line, "%s%s\n", word, rest) == ERR_OK &&
-                   tls_send(exchange->tls, line.data, line.len, &out) == ERR_OK &&
-                   send_all(exchange->fd, &out);
+    AUTO_FREE char *line = xprintf("%s%s\n", word, rest);
+    AUTO(buffer_done) struct buffer out = {0};
 
-    buffer_done(&line);
-    buffer_done(&out);
-    return is_sent;
+    return tls_send(exchange->tls, line, strlen(line), &out) == ERR_OK &&
+           send_all(exchange->fd, &out);
 }
 
 bool exchange_read_block(struct exchange *exchange, struct buffer *out)
@@ -189,7 +185,9 @@ bool exchange_read_block(struct exchange *exchange, struct buffer *out)
     }
     const uint8_t *block = exchange->plain.data + exchange->at;
     exchange->at += len;
-    return buffer_append(out, block, len) == ERR_OK && buffer_printf(out, "%s", "") == ERR_OK;
+    buffer_append(out, block, len);
+    buffer_printf(out, "%s", "");
+    return true;
 }
 
 bool exchange_write_block(struct exchange *exchange, const struct buffer *block)

@@ -118,16 +118,17 @@ static bool is_transient(enum err err)
 
 static enum err ask_leader(struct ctl *ctl, uint64_t *out_replica, uint64_t *out_leader)
 {
-    Wire__Answer *answer = NULL;
-    enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
+    AUTO_ANSWER Wire__Answer *answer = NULL;
 
-    if (err == ERR_OK && answer->status == NULL) {
-        err = ERR_MALFORMED;
+    *out_replica = 0;
+    *out_leader = 0;
+    TRY(ctl_ask(ctl, REQUEST_STATUS(), &answer));
+    if (answer->status == NULL) {
+        return ERR_MALFORMED;
     }
-    *out_replica = err == ERR_OK ? answer->status->replica : 0;
-    *out_leader = err == ERR_OK ? answer->status->leader : 0;
-    ctl_free(answer);
-    return err;
+    *out_replica = answer->status->replica;
+    *out_leader = answer->status->leader;
+    return ERR_OK;
 }
 
 /* Requests the change, retrying after transient errors. */

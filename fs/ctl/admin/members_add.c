@@ -163,26 +163,22 @@ static bool make_room(struct addition *add)
 
 /* ---- the new host ---- */
 
-static enum err put_configuration(const struct addition *add, const struct offer *offer,
-                                  const Wire__Answer *now, struct buffer *to)
+static void put_configuration(const struct addition *add, const struct offer *offer,
+                              const Wire__Answer *now, struct buffer *to)
 {
-    enum err err =
-        buffer_printf(to, "id = %" PRIu64 "\n%s", add->id,
-                      offer->settings.len != 0 ? (const char *)offer->settings.data : "");
-
-    if (err == ERR_OK && offer->priority != 0 && !add->is_small) {
-        err = buffer_printf(to, "priority = %" PRIu64 "\n", offer->priority);
+    buffer_printf(to, "id = %" PRIu64 "\n%s", add->id,
+                  offer->settings.len != 0 ? (const char *)offer->settings.data : "");
+    if (offer->priority != 0 && !add->is_small) {
+        buffer_printf(to, "priority = %" PRIu64 "\n", offer->priority);
     }
-    if (err == ERR_OK) {
-        err = buffer_printf(to, "\n[members]\n");
-    }
-    for (size_t i = 0; i < now->n_members && err == ERR_OK; i++) {
+    buffer_printf(to, "\n[members]\n");
+    for (size_t i = 0; i < now->n_members; i++) {
         const Wire__Member *member = now->members[i];
         if (member->id != add->id) {
-            err = buffer_printf(to, "%" PRIu64 " = %s\n", member->id, ESCAPED(member->address));
+            buffer_printf(to, "%" PRIu64 " = %s\n", member->id, ESCAPED(member->address));
         }
     }
-    return err == ERR_OK ? buffer_printf(to, "%" PRIu64 " = %s\n", add->id, add->address) : err;
+    buffer_printf(to, "%" PRIu64 " = %s\n", add->id, add->address);
 }
 
 static bool complain_of_host(const struct addition *add, const char *reason)
@@ -196,7 +192,7 @@ static bool complain_of_host(const struct addition *add, const char *reason)
 /* Connects only after the code has been typed, because the host does not wait for long on a silent connection. */
 static bool greet(struct addition *add, struct exchange *exchange)
 {
-    const char *error = "out of memory";
+    const char *error = NULL;
     struct code code;
 
     if (!exchange_ask_code(add->host->argument, &code)) {
@@ -204,10 +200,10 @@ static bool greet(struct addition *add, struct exchange *exchange)
     }
     const struct tls_psk psk = exchange_key_of_code(&code, EXCHANGE_ADDED);
     exchange->fd = exchange_connect(add->host, add->ctl->timeout_ms, &error);
-    exchange->tls = exchange->fd >= 0 ? tls_new_client(&psk) : NULL;
-    if (exchange->tls == NULL) {
+    if (exchange->fd < 0) {
         return complain_of_host(add, error);
     }
+    exchange->tls = tls_new_client(&psk);
     const char *kind = exchange_feed(exchange, NULL, 0) && exchange_handshake(exchange)
                            ? exchange_read_line(exchange)
                            : NULL;
@@ -228,9 +224,9 @@ static bool send_offer(const struct addition *add, const struct offer *offer,
     if (!read_members(add->ctl, &now)) {
         return false;
     }
-    bool is_sent = put_configuration(add, offer, now, &text) == ERR_OK &&
-                   exchange_write_block(exchange, &offer->key) &&
-                   exchange_write_block(exchange, &text);
+    put_configuration(add, offer, now, &text);
+    bool is_sent =
+        exchange_write_block(exchange, &offer->key) && exchange_write_block(exchange, &text);
     buffer_done(&text);
     const char *answer = is_sent ? exchange_read_line(exchange) : NULL;
     if (answer == NULL || strcmp(answer, "done") != 0) {

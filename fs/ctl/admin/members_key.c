@@ -47,14 +47,14 @@ static enum err read_rows(struct ctl *ctl, struct host_rows *out)
     Wire__Answer *answer = NULL;
 
     do {
-        enum err err = ctl_fetch(ctl, REQUEST(HOSTS, hosts, &read), &answer);
-        if (err != ERR_OK || answer->hosts == NULL) {
-            return err != ERR_OK ? err : ERR_MALFORMED;
+        TRY(ctl_fetch(ctl, REQUEST(HOSTS, hosts, &read), &answer));
+        if (answer->hosts == NULL) {
+            return ERR_MALFORMED;
         }
         for (size_t i = 0; i < answer->hosts->n_hosts; i++) {
             const Wire__Host *row = answer->hosts->hosts[i];
-            if (row->key.len != 0 && ARRAY_APPEND(out, row) != ERR_OK) {
-                return ERR_MEMORY;
+            if (row->key.len != 0) {
+                ARRAY_APPEND(out, row);
             }
         }
         read.key = answer->hosts->next_key;
@@ -100,7 +100,7 @@ static void warn_of_offline_keys(const struct search *search)
     for (size_t i = 0; i < search->rows.count; i++) {
         const Wire__Host *row = search->rows.items[i];
         if (!row->connected && ++count <= LISTED_MAX) {
-            (void)buffer_printf(&list, " %s", ESCAPED(row->key));
+            buffer_printf(&list, " %s", ESCAPED(row->key));
         }
     }
     if (list.len != 0) {
@@ -137,33 +137,35 @@ static enum err settle_key(const struct ctl *ctl, const struct search *search,
                      search->host, ESCAPED(row->key));
         return ERR_OK;
     }
-    enum err err = remove_key(ctl, row->key);
-    if (err == ERR_OK) {
-        (void)printf("Removed the key %s.\n", ESCAPED(row->key));
-    }
-    return err;
+    TRY(remove_key(ctl, row->key));
+    (void)printf("Removed the key %s.\n", ESCAPED(row->key));
+    return ERR_OK;
+}
+
+static void search_done(struct search *search)
+{
+    ARRAY_DONE(&search->rows);
 }
 
 static enum err settle_keys(struct ctl *ctl, const Wire__Member *member, bool may_remove)
 {
-    struct search search = {.host = ""};
+    AUTO(search_done) struct search search = {.host = ""};
     bool is_found = false;
-    enum err err = read_rows(ctl, &search.rows);
 
+    TRY(read_rows(ctl, &search.rows));
     if (search.rows.count != 0) {
         name_host(member, search.host);
     }
-    for (size_t i = 0; i < search.rows.count && err == ERR_OK; i++) {
+    for (size_t i = 0; i < search.rows.count; i++) {
         if (is_of_member(&search, search.rows.items[i])) {
             is_found = true;
-            err = settle_key(ctl, &search, search.rows.items[i], may_remove);
+            TRY(settle_key(ctl, &search, search.rows.items[i], may_remove));
         }
     }
-    if (err == ERR_OK && !is_found) {
+    if (!is_found) {
         warn_of_offline_keys(&search);
     }
-    ARRAY_DONE(&search.rows);
-    return err;
+    return ERR_OK;
 }
 
 void members_warn_of_keys(struct ctl *ctl, const Wire__Member *member)

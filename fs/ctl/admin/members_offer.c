@@ -93,57 +93,56 @@ static bool take_line(struct offer *offer, struct ini_line *line, struct clients
     if (line->is_quoted) {
         quote = strchr(line->value, '"') != NULL ? "'" : "\"";
     }
-    return !is_inherited(line) ||
-           buffer_printf(&offer->settings, "%s = %s%s%s\n", line->key, quote, line->value, quote) ==
-               ERR_OK ||
-           message_fail(NULL, ERR_MEMORY, "out of memory");
+    if (is_inherited(line)) {
+        buffer_printf(&offer->settings, "%s = %s%s%s\n", line->key, quote, line->value, quote);
+    }
+    return true;
 }
 
 /* A replica that admits everybody may rely on listening only in a private network. The new one listens in all. */
-static bool offer_open_access(struct offer *offer, const struct clients *clients)
+static void offer_open_access(struct offer *offer, const struct clients *clients)
 {
     if (!clients->listens_on_all) {
         message_warn("the new host does not get 'plain = everywhere', because it listens on all "
                      "addresses and this host does not; set 'listen' and 'plain' in its "
                      "quorumd.conf, and restart it");
-        return true;
+        return;
     }
-    return buffer_printf(&offer->settings, "plain = everywhere\n") == ERR_OK ||
-           message_fail(NULL, ERR_MEMORY, "out of memory");
+    buffer_printf(&offer->settings, "plain = everywhere\n");
 }
 
 bool offer_read(struct offer *out)
 {
-    struct ini text = {.line = 0};
+    AUTO(ini_done) struct ini text = {.line = 0};
+    AUTO(buffer_done) struct buffer error = {0};
     struct ini_line line;
-    struct buffer error = {0};
     struct clients clients = {.is_small = false};
     bool is_read = ini_read(SETUP_CONFIGURATION, /* is_secret */ false, &text, &error) == ERR_OK;
 
     while (is_read && ini_next(&text, &line, &error) && line.section == NULL) {
-        is_read = take_line(out, &line, &clients);
+        if (!take_line(out, &line, &clients)) {
+            return false;
+        }
     }
     if (error.len != 0) {
-        is_read = message_fail(NULL, ERR_CONFIG, SETUP_CONFIGURATION ": %s",
-                               ctl_quote((const char *)error.data));
-    } else if (is_read && out->key.len == 0) {
-        is_read = message_fail(NULL, ERR_CONFIG,
-                               SETUP_CONFIGURATION " names no key: set key_file and peer_listen "
-                                                   "there, and restart the replica");
+        return message_fail(NULL, ERR_CONFIG, SETUP_CONFIGURATION ": %s",
+                            ctl_quote((const char *)error.data));
     }
-    if (is_read && clients.admits_all) {
-        is_read = offer_open_access(out, &clients);
+    if (out->key.len == 0) {
+        return message_fail(NULL, ERR_CONFIG,
+                            SETUP_CONFIGURATION " names no key: set key_file and peer_listen "
+                                                "there, and restart the replica");
     }
-    if (is_read && nightly_has_keys()) {
-        is_read = buffer_printf(&out->settings, NIGHTLY_KEYS_COMMENT) == ERR_OK ||
-                  message_fail(NULL, ERR_MEMORY, "out of memory");
+    if (clients.admits_all) {
+        offer_open_access(out, &clients);
+    }
+    if (nightly_has_keys()) {
+        buffer_printf(&out->settings, NIGHTLY_KEYS_COMMENT);
     }
     if (clients.is_small) {
         out->priority = SETUP_PRIORITY;
     }
-    buffer_done(&error);
-    ini_done(&text);
-    return is_read;
+    return true;
 }
 
 void offer_done(struct offer *offer)

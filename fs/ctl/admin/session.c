@@ -11,14 +11,14 @@
 
 enum err session_page(struct ctl *ctl, uint64_t after, struct answers *pages, Wire__Answer **out)
 {
-    enum err err = answers_fetch(pages, ctl, REQUEST_SESSIONS(after), out);
+    TRY(answers_fetch(pages, ctl, REQUEST_SESSIONS(after), out));
     const Wire__Answer *page = *out;
 
-    if (err == ERR_OK && !page->end &&
+    if (!page->end &&
         (page->n_sessions == 0 || page->sessions[page->n_sessions - 1]->id <= after)) {
         return ERR_MALFORMED;
     }
-    return err;
+    return ERR_OK;
 }
 
 void session_print_client(const Wire__Session *session)

@@ -43,17 +43,14 @@ static bool find_code(void *arg, const char *name, struct tls_psk *out)
 }
 
 /* Formats the members as one line, which both sides compare. */
-static bool members_line(const struct setup *setup, struct buffer *out)
+static void members_line(const struct setup *setup, struct buffer *out)
 {
-    enum err err = ERR_OK;
-
-    for (size_t i = 0; i < setup->count && err == ERR_OK; i++) {
-        err = buffer_printf(out, " %s", setup->hosts[i].argument);
+    for (size_t i = 0; i < setup->count; i++) {
+        buffer_printf(out, " %s", setup->hosts[i].argument);
     }
-    if (err == ERR_OK && setup->small != NULL) {
-        err = buffer_printf(out, " --small %s", setup->small->argument);
+    if (setup->small != NULL) {
+        buffer_printf(out, " --small %s", setup->small->argument);
     }
-    return err == ERR_OK || message_fail(NULL, err, "out of memory");
 }
 
 static void send_key(struct key_server *key_server, struct exchange *exchange, const char *members)
@@ -151,7 +148,8 @@ bool setup_give_key(struct setup *setup)
                             strerror(errno));
     }
     look_for_replicas(setup);
-    bool is_ok = exchange_make_code(&key_server.code) && members_line(setup, &members);
+    members_line(setup, &members);
+    bool is_ok = exchange_make_code(&key_server.code);
     if (is_ok && !all_are_done(setup)) {
         print_instructions(setup, &key_server.code);
     }
@@ -192,8 +190,8 @@ static bool fetch_key(struct setup *setup, struct exchange *exchange)
                                   first->argument)
                    : complain_of_first(first, "the connection was closed");
     }
-    bool is_asked = members_line(setup, &members) &&
-                    exchange_write_line(exchange, "", (const char *)members.data);
+    members_line(setup, &members);
+    bool is_asked = exchange_write_line(exchange, "", (const char *)members.data);
     buffer_done(&members);
     const char *answer = is_asked ? exchange_read_line(exchange) : NULL;
     if (answer == NULL) {
@@ -214,7 +212,7 @@ bool setup_take_key(struct setup *setup)
 {
     const struct setup_host *first = &setup->hosts[0];
     struct code code;
-    const char *error = "out of memory";
+    const char *error = NULL;
 
     if (exchange_finds_replica(first)) {
         return message_fail(NULL, ERR_EXISTS,
@@ -226,10 +224,11 @@ bool setup_take_key(struct setup *setup)
         return false;
     }
     const struct tls_psk psk = exchange_key_of_code(&code, setup->own + 1);
+    AUTO(exchange_done)
     struct exchange exchange = {.fd = exchange_connect(first, setup->ctl->timeout_ms, &error)};
-    exchange.tls = exchange.fd >= 0 ? tls_new_client(&psk) : NULL;
-    bool is_taken =
-        exchange.tls != NULL ? fetch_key(setup, &exchange) : complain_of_first(first, error);
-    exchange_done(&exchange);
-    return is_taken;
+    if (exchange.fd < 0) {
+        return complain_of_first(first, error);
+    }
+    exchange.tls = tls_new_client(&psk);
+    return fetch_key(setup, &exchange);
 }

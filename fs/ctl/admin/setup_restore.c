@@ -69,7 +69,10 @@ static bool note_key(void *arg, const struct tree_client_key *key)
     while (*name != NULL && strcmp(*name, key->name) != 0) {
         name++;
     }
-    return *name != NULL || buffer_printf(&lost->working, " %s", key->name) == ERR_OK;
+    if (*name == NULL) {
+        buffer_printf(&lost->working, " %s", key->name);
+    }
+    return true;
 }
 
 static bool read_keys(struct tree *tree, struct lost *lost)
@@ -83,7 +86,7 @@ static bool read_keys(struct tree *tree, struct lost *lost)
                                 ctl_quote(*name));
         }
     }
-    return lost->working.err == ERR_OK || message_fail(NULL, ERR_MEMORY, "out of memory");
+    return true;
 }
 
 static bool read_members(struct tree *tree, struct lost *lost)
@@ -188,15 +191,13 @@ static void await_jobs(uint64_t wait_ms)
 /* ---- the new one ---- */
 
 /* The id is new, so that no host takes this replica for an old member. */
-static bool put_members(struct setup *setup, uint64_t id)
+static void put_members(struct setup *setup, uint64_t id)
 {
     const struct setup_host *own = &setup->hosts[setup->own];
     bool is_v6 = strchr(own->host, ':') != NULL;
 
-    return buffer_printf(
-               &setup->received, "id = %" PRIu64 "\n\n[members]\n%" PRIu64 " = %s%s%s:%u\n", id, id,
-               is_v6 ? "[" : "", own->host, is_v6 ? "]" : "", (unsigned)own->port) == ERR_OK ||
-           message_fail(NULL, ERR_MEMORY, "out of memory");
+    buffer_printf(&setup->received, "id = %" PRIu64 "\n\n[members]\n%" PRIu64 " = %s%s%s:%u\n", id,
+                  id, is_v6 ? "[" : "", own->host, is_v6 ? "]" : "", (unsigned)own->port);
 }
 
 bool setup_prepare_restore(struct setup *setup)
@@ -207,7 +208,8 @@ bool setup_prepare_restore(struct setup *setup)
     if (is_ready) {
         print_keys(&lost);
         await_jobs(setup->wait_ms != UINT64_MAX ? setup->wait_ms : lost.session_ms);
-        is_ready = check_members_are_gone(&lost) && put_members(setup, lost.members.last_id + 1);
+        is_ready = check_members_are_gone(&lost);
+        put_members(setup, lost.members.last_id + 1);
     }
     setup->saves_keys = lost.has_keys;
     buffer_done(&lost.working);

@@ -20,11 +20,11 @@
 enum err snapshot_room_read(struct ctl *ctl, struct snapshot_room *room)
 {
     Wire__Answer *answer = NULL;
-    enum err err = ctl_fetch(ctl, REQUEST_STATUS(), &answer);
-    const Wire__Status *status = err == ERR_OK ? answer->status : NULL;
 
+    TRY(ctl_fetch(ctl, REQUEST_STATUS(), &answer));
+    const Wire__Status *status = answer->status;
     if (status == NULL || status->space == NULL || status->health == NULL) {
-        return err;
+        return ERR_OK;
     }
     room->needed_bytes = status->space->needed_bytes;
     for (size_t i = 0; i < status->health->n_members; i++) {

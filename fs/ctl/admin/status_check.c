@@ -46,19 +46,15 @@ struct findings {
 __attribute__((format(printf, 3, 4))) static void add(struct findings *findings,
                                                       enum verdict verdict, const char *format, ...)
 {
-    char *text = NULL;
     va_list arguments;
 
     va_start(arguments, format);
-    int len = vasprintf(&text, format, arguments);
+    AUTO_FREE char *text = xvprintf(format, arguments);
     va_end(arguments);
     if (findings->verdict == VERDICT_OK) {
         findings->verdict = verdict;
     }
-    if (len >= 0) {
-        (void)buffer_printf(&findings->text, "%s%s", findings->text.len != 0 ? "; " : "", text);
-        free(text);
-    }
+    buffer_printf(&findings->text, "%s%s", findings->text.len != 0 ? "; " : "", text);
 }
 
 /* ---- the replicas ---- */

@@ -107,33 +107,27 @@ static void ask(void *arg, const struct mounted *mounted)
         socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
         return;
     }
-    struct asker *asker = calloc(1, sizeof *asker);
-    struct question question = {.path = strdup(mounted->path), .socket = ends[0]};
-    if (asker != NULL && question.path != NULL &&
-        ARRAY_APPEND(&survey->questions, question) == ERR_OK) {
-        asker->socket = ends[1];
-        (void)snprintf(asker->path, sizeof asker->path, "%s", mounted->path);
-        if (thread_start(run_asker, asker,
-                         &survey->questions.items[survey->questions.count - 1].thread) == 0) {
-            return;
-        }
-        survey->questions.count--;
+    struct asker *asker = xcalloc(1, sizeof *asker);
+    struct question question = {.socket = ends[0]};
+    asker->socket = ends[1];
+    (void)snprintf(asker->path, sizeof asker->path, "%s", mounted->path);
+    if (thread_start(run_asker, asker, &question.thread) != 0) {
+        free(asker);
+        (void)close(ends[0]);
+        (void)close(ends[1]);
+        return;
     }
-    free(asker);
-    free(question.path);
-    (void)close(ends[0]);
-    (void)close(ends[1]);
+    question.path = xstrdup(mounted->path);
+    ARRAY_APPEND(&survey->questions, question);
 }
 
 static void add_mount(struct host_status *host, const char *path, const char *state,
                       int64_t lost_write_s)
 {
-    struct host_mount mount = {.path = strdup(path), .lost_write_s = lost_write_s};
+    struct host_mount mount = {.path = xstrdup(path), .lost_write_s = lost_write_s};
 
     (void)snprintf(mount.state, sizeof mount.state, "%s", ctl_quote(state));
-    if (mount.path == NULL || ARRAY_APPEND(&host->mounts, mount) != ERR_OK) {
-        free(mount.path);
-    }
+    ARRAY_APPEND(&host->mounts, mount);
 }
 
 /* Takes the text after `wait `. Any user can make a mount, so its text must not reach a terminal unchecked. */
@@ -144,14 +138,16 @@ static void add_wait(struct host_status *host, char *text)
     wait.seconds = strtoull(text, &text, 10);
     wait.pid = (uint32_t)strtoul(text, &text, 10);
     wait.uid = (uint32_t)strtoul(text, &text, 10);
-    wait.call = strdup(text + strspn(text, " "));
+    wait.call = xstrdup(text + strspn(text, " "));
     char *rest = wait.call;
     (void)strsep(&rest, " ");
     wait.program = strsep(&rest, " ");
     wait.path = rest;
-    if (wait.path == NULL || ARRAY_APPEND(&host->waits, wait) != ERR_OK) {
+    if (wait.path == NULL) {
         free(wait.call);
+        return;
     }
+    ARRAY_APPEND(&host->waits, wait);
 }
 
 static void take_text(struct host_status *host, const char *path, char *text)
@@ -268,13 +264,10 @@ static void expect_fstab(const struct survey *survey)
 
 static void add_paused_job(void *arg, const struct paused_job *job)
 {
-    struct buffer row = {0};
+    AUTO_FREE char *row = xprintf("1 %" PRIu64 " %d %u " WAITS_PAUSED " quorumctl %s", job->seconds,
+                                  (int)job->pid, job->uid, ctl_quote(job->path));
 
-    if (buffer_printf(&row, "1 %" PRIu64 " %d %u " WAITS_PAUSED " quorumctl %s", job->seconds,
-                      (int)job->pid, job->uid, ctl_quote(job->path)) == ERR_OK) {
-        add_wait(arg, (char *)row.data);
-    }
-    buffer_done(&row);
+    add_wait(arg, row);
 }
 
 static bool is_paused(const struct host_wait *wait)

@@ -112,18 +112,11 @@ static enum err take_sample(struct ctl *ctl, struct sample *sample)
 {
     for (Wire__Answer *page = NULL; page == NULL || !page->end;) {
         uint64_t after = sample->count != 0 ? sample->loads[sample->count - 1].session->id : 0;
-        enum err err = session_page(ctl, after, &sample->pages, &page);
-        if (err != ERR_OK) {
-            return err;
-        }
-        struct load *loads =
-            reallocarray(sample->loads, sample->count + page->n_sessions + 1, sizeof *loads);
-        if (loads == NULL) {
-            return ERR_MEMORY;
-        }
-        sample->loads = loads;
+        TRY(session_page(ctl, after, &sample->pages, &page));
+        sample->loads =
+            xreallocarray(sample->loads, sample->count + page->n_sessions, sizeof *sample->loads);
         for (size_t i = 0; i < page->n_sessions; i++) {
-            loads[sample->count++] = (struct load){.session = page->sessions[i]};
+            sample->loads[sample->count++] = (struct load){.session = page->sessions[i]};
         }
     }
     return ERR_OK;

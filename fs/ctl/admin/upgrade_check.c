@@ -14,11 +14,10 @@ static size_t check_level(uint32_t level, struct buffer *notes)
     if (level >= FEATURE_LEVEL_MIN) {
         return 0;
     }
-    (void)buffer_printf(
-        notes,
-        "the ensemble has feature level %u, and needs %u: install " QUORUMFS_RELEASE_MIN
-        " on each replica, remove feature_level from its quorumd.conf, and restart it\n",
-        level, FEATURE_LEVEL_MIN);
+    buffer_printf(notes,
+                  "the ensemble has feature level %u, and needs %u: install " QUORUMFS_RELEASE_MIN
+                  " on each replica, remove feature_level from its quorumd.conf, and restart it\n",
+                  level, FEATURE_LEVEL_MIN);
     return 1;
 }
 
@@ -31,28 +30,27 @@ static size_t check_host(const Wire__Host *host, struct buffer *notes)
         return 0;
     }
     if (!host->connected) {
-        (void)buffer_printf(notes, "%s is offline, and last ran %s: upgrade it before it returns\n",
-                            ESCAPED(host->name), version);
+        buffer_printf(notes, "%s is offline, and last ran %s: upgrade it before it returns\n",
+                      ESCAPED(host->name), version);
         return 0;
     }
-    (void)buffer_printf(notes,
-                        "%s runs %s: install " QUORUMFS_RELEASE_MIN
-                        " there, restart its agents and "
-                        "services, and let its locks end, which its mounts await before a reload\n",
-                        ESCAPED(host->name), version);
+    buffer_printf(notes,
+                  "%s runs %s: install " QUORUMFS_RELEASE_MIN " there, restart its agents and "
+                  "services, and let its locks end, which its mounts await before a reload\n",
+                  ESCAPED(host->name), version);
     return 1;
 }
 
 static size_t check_list(const Wire__Hosts *page, struct buffer *notes)
 {
     for (size_t i = 0; i < page->n_unheard; i++) {
-        (void)buffer_printf(notes,
-                            "member %" PRIu64
-                            " is unreachable, so its hosts are unknown: start it, or remove it\n",
-                            page->unheard[i]);
+        buffer_printf(notes,
+                      "member %" PRIu64
+                      " is unreachable, so its hosts are unknown: start it, or remove it\n",
+                      page->unheard[i]);
     }
     if (page->is_full) {
-        (void)buffer_printf(
+        buffer_printf(
             notes,
             "the list of hosts is full, so some are unknown: check their versions by hand\n");
     }

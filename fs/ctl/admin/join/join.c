@@ -35,35 +35,33 @@ static bool is_quotable(const char *text)
 
 static bool list_servers(struct join *join)
 {
-    struct buffer list = {0};
+    AUTO(buffer_done) struct buffer list = {0};
     size_t count = 0;
-    enum err err = ERR_OK;
 
     if (join->has_replica) {
-        err = buffer_printf(&list, OWN_SERVER);
+        buffer_printf(&list, OWN_SERVER);
         count++;
     }
-    for (size_t i = 0; i < join->named.count && err == ERR_OK; i++) {
+    for (size_t i = 0; i < join->named.count; i++) {
         const char *address = join->named.list[i].address;
         if (!join->has_replica || strcmp(address, OWN_SERVER) != 0) {
-            err = buffer_printf(&list, "%s%s", count++ != 0 ? "," : "", address);
+            buffer_printf(&list, "%s%s", count++ != 0 ? "," : "", address);
         }
     }
-    bool fits = err == ERR_OK && count <= SERVERS_NAMED_MAX &&
-                files_format(join->servers, "%s", (const char *)list.data);
-    buffer_done(&list);
-    return fits || BAD_USAGE(join->ctl, "too many servers; the host learns the others by itself");
+    if (count > SERVERS_NAMED_MAX || !files_format(join->servers, "%s", (const char *)list.data)) {
+        return BAD_USAGE(join->ctl, "too many servers; the host learns the others by itself");
+    }
+    return true;
 }
 
 static bool take_servers(struct join *join, const char *text)
 {
-    struct buffer error = {0};
-    bool is_valid = servers_parse(text, &join->named, &error) == ERR_OK ||
-                    BAD_USAGE(join->ctl, "%s",
-                              error.len != 0 ? (const char *)error.data : err_text(ERR_MEMORY));
+    AUTO(buffer_done) struct buffer error = {0};
 
-    buffer_done(&error);
-    return is_valid && list_servers(join);
+    if (servers_parse(text, &join->named, &error) != ERR_OK) {
+        return BAD_USAGE(join->ctl, "%s", (const char *)error.data);
+    }
+    return list_servers(join);
 }
 
 /* The file is named after the mount point, with only those characters that need no escape in the name of a unit. */

@@ -40,8 +40,7 @@ static void wipe(struct buffer *text)
 
 static bool fail_with(struct buffer *error)
 {
-    (void)join_fail(ERR_CONFIG, "%s",
-                    error->len != 0 ? (const char *)error->data : err_text(ERR_MEMORY));
+    (void)join_fail(ERR_CONFIG, "%s", (const char *)error->data);
     buffer_done(error);
     return false;
 }
@@ -84,8 +83,8 @@ static bool save(struct join *join, const struct tls_psk *key)
     if (has_key() && !keep_previous(join)) {
         return false;
     }
-    join->is_key_new = key_file_write(key->name, key->secret, &text) == ERR_OK &&
-                       disk_replace(JOIN_KEY, text.data, text.len) == 0;
+    key_file_write(key->name, key->secret, &text);
+    join->is_key_new = disk_replace(JOIN_KEY, text.data, text.len) == 0;
     int error = errno;
     wipe(&text);
     if (!join->is_key_new) {
@@ -101,8 +100,8 @@ static bool take_input(struct join *join, const char *origin, struct buffer *inp
     struct tls_psk key;
     struct buffer error = {0};
 
-    if (buffer_printf(input, "%s", "") == ERR_OK &&
-        strspn((const char *)input->data, " \t\r\n") == input->len) {
+    buffer_printf(input, "%s", "");
+    if (strspn((const char *)input->data, " \t\r\n") == input->len) {
         return has_key() ||
                join_fail(ERR_KEY_NONE,
                          "%s is empty, and this host has no saved key. If an earlier try has lost "

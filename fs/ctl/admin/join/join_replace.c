@@ -59,39 +59,37 @@ static bool sets(const char *line, const char *name)
     return line[strspn(line, " \t")] == '=';
 }
 
-static enum err rewrite(const struct setting *setting, const char *line, struct buffer *out)
+static void rewrite(const struct setting *setting, const char *line, struct buffer *out)
 {
     const char *quote = strchr(setting->value, ' ') != NULL ? "'" : "";
 
     while (*line != '\0') {
         size_t len = strcspn(line, "\n");
         if (sets(line, setting->name)) {
-            (void)buffer_printf(out, "%s%s%s%s%s\n", setting->name, setting->equals, quote,
-                                setting->value, quote);
+            buffer_printf(out, "%s%s%s%s%s\n", setting->name, setting->equals, quote,
+                          setting->value, quote);
         } else {
-            (void)buffer_printf(out, "%.*s\n", (int)len, line);
+            buffer_printf(out, "%.*s\n", (int)len, line);
         }
         line += len + (line[len] == '\n');
     }
-    return out->err;
 }
 
 /* Writes the changed file as `next`. Returns false with errno on failure. */
 static bool prepare(const struct setting *setting, const char *next)
 {
-    struct buffer old = {0};
-    struct buffer new = {0};
+    AUTO(buffer_done) struct buffer old = {0};
+    AUTO(buffer_done) struct buffer new = {0};
+    AUTO_CLOSE int fd = open(setting->path, O_RDONLY | O_CLOEXEC);
     struct stat attr;
-    int fd = open(setting->path, O_RDONLY | O_CLOEXEC);
-    bool is_prepared = disk_close(fd, disk_read_all(fd, TEXT_BYTES_MAX, &old)) == 0 &&
-                       stat(setting->path, &attr) == 0 && buffer_append(&old, "", 1) == ERR_OK &&
-                       rewrite(setting, (const char *)old.data, &new) == ERR_OK &&
-                       disk_prepare(AT_FDCWD, next, new.data, new.len) == 0 &&
-                       chmod(next, attr.st_mode & 0777) == 0 && disk_sync(next) == 0;
 
-    buffer_done(&old);
-    buffer_done(&new);
-    return is_prepared;
+    if (disk_read_all(fd, TEXT_BYTES_MAX, &old) != 0 || fstat(fd, &attr) != 0) {
+        return false;
+    }
+    buffer_append(&old, "", 1);
+    rewrite(setting, (const char *)old.data, &new);
+    return disk_prepare(AT_FDCWD, next, new.data, new.len) == 0 &&
+           chmod(next, attr.st_mode & 0777) == 0 && disk_sync(next) == 0;
 }
 
 static bool change(const struct setting *setting)
