@@ -68,15 +68,11 @@ static bool is_same(const struct buffer *a, const struct buffer *b)
 
 /* ---- tasks and directories ---- */
 
-/* Creates a task. `dir` may be NULL. If memory runs out, fails the migration and returns NULL. */
+/* Creates a task. `dir` may be NULL. */
 static struct migrate_task *task_new(struct migration *migration, struct migrate_dir *dir)
 {
-    struct migrate_task *task = calloc(1, sizeof *task);
+    struct migrate_task *task = xcalloc(1, sizeof *task);
 
-    if (task == NULL) {
-        migrate_no_memory(migration);
-        return NULL;
-    }
     task->migration = migration;
     task->dir = dir;
     migration->in_flight++;
@@ -207,8 +203,8 @@ static void dir_end(struct migration *migration, struct migrate_dir *dir)
     }
     bool changes = !migration->dry && !migrate_is_stopped(migration) &&
                    (dir->needs_seal || dir->creates > dir->target_creates || dir->acl.len != 0);
-    struct migrate_task *task = changes ? task_new(migration, NULL) : NULL;
-    if (task != NULL) {
+    if (changes) {
+        struct migrate_task *task = task_new(migration, NULL);
         task->to = take(&dir->to);
         task->node = (struct migrate_node){.creates = dir->creates,
                                            .acl = take(&dir->acl),
@@ -232,13 +228,8 @@ static void dir_end(struct migration *migration, struct migrate_dir *dir)
 static void descend(struct migrate_task *task)
 {
     struct migration *migration = task->migration;
-    struct migrate_dir *dir = calloc(1, sizeof *dir);
+    struct migrate_dir *dir = xcalloc(1, sizeof *dir);
 
-    if (dir == NULL) {
-        migrate_no_memory(migration);
-        task_end(task);
-        return;
-    }
     *dir = (struct migrate_dir){
         .from = take(&task->from),
         .to = take(&task->to),
@@ -288,11 +279,10 @@ static void count(struct migrate_task *task)
     counts->bytes += task->node.data.len;
     counts->acls += acl_is_open(task->node.acl.data, task->node.acl.len) ? 0 : 1;
     migrate_note_losses(migration, path, &task->node);
-    if (migration->follows &&
-        !(migrate_seen_add(&migration->seen, migrate_hash_path(path, task->from.len)) &&
-          migrate_seen_add(&migration->seen, migrate_hash_node(path, &task->node)) &&
-          migrate_seen_add(&migration->seen, migrate_hash_names(path, &task->node)))) {
-        migrate_no_memory(migration);
+    if (migration->follows) {
+        migrate_seen_add(&migration->seen, migrate_hash_path(path, task->from.len));
+        migrate_seen_add(&migration->seen, migrate_hash_node(path, &task->node));
+        migrate_seen_add(&migration->seen, migrate_hash_names(path, &task->node));
     }
     if (!task->existed || (task->uncertain && !task->changed)) {
         counts->nodes++;
@@ -466,9 +456,10 @@ static void after_read(struct migrate_task *task)
     }
     if (migration->failed || (task->err == ERR_NO_NODE && task->dir != NULL)) {
         task_end(task);
-    } else if (task->err != ERR_OK) {
+    } else if (task->err != ERR_OK && task->err != ERR_FILE_TOO_BIG) {
         task_fail(task, migrate_source_hint(task->err));
-    } else if (target->fits != NULL && !target->fits(text(&task->to), &task->node)) {
+    } else if (task->err != ERR_OK ||
+               (target->fits != NULL && !target->fits(text(&task->to), &task->node))) {
         refuse(task, ERR_FILE_TOO_BIG);
     } else if (migration->dry) {
         count(task);
@@ -502,10 +493,8 @@ static void after_look_copied(struct migrate_task *task)
         task_fail(task, NULL);
     } else {
         migrate_find_gone(task);
-        if (!migrate_seen_add(&task->migration->seen,
-                              migrate_hash_names(text(&task->from), &task->node))) {
-            migrate_no_memory(task->migration);
-        }
+        migrate_seen_add(&task->migration->seen,
+                         migrate_hash_names(text(&task->from), &task->node));
         descend(task);
     }
 }
@@ -584,10 +573,9 @@ static void after_look(struct migrate_task *task)
 
 /* ---- starting tasks ---- */
 
-static bool child_path(const struct buffer *dir, const char *name, size_t len, struct buffer *out)
+static void child_path(const struct buffer *dir, const char *name, size_t len, struct buffer *out)
 {
-    return buffer_printf(out, "%s%s%.*s", text(dir), dir->len > 1 ? "/" : "", (int)len, name) ==
-           ERR_OK;
+    buffer_printf(out, "%s%s%.*s", text(dir), dir->len > 1 ? "/" : "", (int)len, name);
 }
 
 static bool takes_path(const struct migrate_side *side, const struct buffer *path)
@@ -604,11 +592,9 @@ static void begin_child(struct migrate_task *task)
     const char *name = migrate_next_name(&dir->names, &dir->at, &len);
 
     dir->children++;
-    if (!child_path(&dir->from, name, len, &task->from) ||
-        !child_path(&dir->to, name, len, &task->to)) {
-        migrate_no_memory(migration);
-        task_end(task);
-    } else if (migrate_is_per_ensemble(migration, text(&task->from), text(&task->to))) {
+    child_path(&dir->from, name, len, &task->from);
+    child_path(&dir->to, name, len, &task->to);
+    if (migrate_is_per_ensemble(migration, text(&task->from), text(&task->to))) {
         /* PASS_QUOTAS has already recorded this node, so PASS_LIMITS must not record it again. */
         if (migration->pass != PASS_LIMITS) {
             migrate_note_loss(migration, LOST_SYSTEM, text(&task->from));
@@ -644,12 +630,8 @@ static void begin_list(struct migrate_task *task)
 {
     task->node.more_names = task->dir->more_names;
     task->dir->more_names = 0;
-    if (buffer_printf(&task->from, "%s", text(&task->dir->from)) == ERR_OK) {
-        ask(task, task->migration->source, OP_LIST, after_list);
-    } else {
-        migrate_no_memory(task->migration);
-        task_end(task);
-    }
+    buffer_printf(&task->from, "%s", text(&task->dir->from));
+    ask(task, task->migration->source, OP_LIST, after_list);
 }
 
 static void begin_more(struct migration *migration)
@@ -666,10 +648,10 @@ static void begin_more(struct migration *migration)
         while (dir != NULL && dir->at == dir->names.len && dir->more_names == 0) {
             dir = SLIST_NEXT(dir, link);
         }
-        task = dir != NULL ? task_new(migration, dir) : NULL;
-        if (task == NULL) {
+        if (dir == NULL) {
             return;
         }
+        task = task_new(migration, dir);
         if (dir->at < dir->names.len) {
             begin_child(task);
         } else {
@@ -685,16 +667,9 @@ static void begin_top(struct migration *migration, const char *from, const char 
         return;
     }
     struct migrate_task *task = task_new(migration, NULL);
-    if (task == NULL) {
-        return;
-    }
-    if (buffer_printf(&task->from, "%s", from) == ERR_OK &&
-        buffer_printf(&task->to, "%s", to) == ERR_OK) {
-        ask(task, migration->source, OP_LOOK, after_look);
-    } else {
-        migrate_no_memory(migration);
-        task_end(task);
-    }
+    buffer_printf(&task->from, "%s", from);
+    buffer_printf(&task->to, "%s", to);
+    ask(task, migration->source, OP_LOOK, after_look);
 }
 
 /* Copies the subtree, and returns when no task is in flight. */
@@ -739,10 +714,7 @@ enum err migrate_ask_now(struct migrate_task *task, struct migrate_side *side, e
     struct buffer *path = is_target ? &task->to : &task->from;
 
     buffer_clear(path);
-    if (buffer_printf(path, "%.*s", (int)len, is_target ? migration->to : migration->from) !=
-        ERR_OK) {
-        return ERR_MEMORY;
-    }
+    buffer_printf(path, "%.*s", (int)len, is_target ? migration->to : migration->from);
     ask(task, side, op, NULL);
     while (STAILQ_EMPTY(&migration->ready)) {
         (void)uv_run(&migration->ctl->loop, UV_RUN_ONCE);

@@ -292,8 +292,8 @@ static inline bool migrate_is_whole_tree(const struct migration *migration)
     return migration->from[1] == '\0' && migration->to[1] == '\0';
 }
 
-/* Appends a name of at most UINT16_MAX bytes to node->names. Fails with ERR_MEMORY. */
-enum err migrate_add_name(struct migrate_node *node, const void *name, size_t len);
+/* Appends a name of at most UINT16_MAX bytes to node->names. */
+void migrate_add_name(struct migrate_node *node, const void *name, size_t len);
 
 /* Returns the name at offset *at of a list built by migrate_add_name, and advances *at. */
 const char *migrate_next_name(const struct buffer *names, size_t *at, size_t *out_len);
@@ -427,7 +427,6 @@ void migrate_fail(struct migration *migration, const char *path, const char *sid
 const char *migrate_source_hint(enum err err);
 /* The hint for the error of a task's operation at the target, or NULL. */
 const char *migrate_target_hint(const struct migrate_task *task);
-void migrate_no_memory(struct migration *migration);
 /* Fails an import because a replica answers at an address of its source. */
 void migrate_taken_over(struct migration *migration);
 

@@ -19,17 +19,14 @@
 
 static enum err ask_is_closed(struct ctl *ctl, bool *out)
 {
-    Wire__Answer *answer = NULL;
-    enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
+    AUTO_ANSWER Wire__Answer *answer = NULL;
 
-    if (err == ERR_OK && answer->status == NULL) {
-        err = ERR_MALFORMED;
+    TRY(ctl_ask(ctl, REQUEST_STATUS(), &answer));
+    if (answer->status == NULL) {
+        return ERR_MALFORMED;
     }
-    if (err == ERR_OK) {
-        *out = answer->status->closed_for_import;
-    }
-    ctl_free(answer);
-    return err;
+    *out = answer->status->closed_for_import;
+    return ERR_OK;
 }
 
 static void fail_unless_ok(struct migration *migration, enum err err)
@@ -104,6 +101,17 @@ void migrate_admit_report(const struct migration *migration)
     }
 }
 
+static enum err open_if_closed(struct ctl *ctl, bool *out_was_closed, uint64_t *out_ended)
+{
+    TRY(ctl_ask(ctl, REQUEST_SYNC(), NULL));
+    TRY(ask_is_closed(ctl, out_was_closed));
+    if (!*out_was_closed) {
+        return ERR_OK;
+    }
+    TRY(migrate_sessions_give_up(ctl, out_ended));
+    return ctl_ask(ctl, REQUEST_ZXID(0, .opens = true, .target = wire_text("/")), NULL);
+}
+
 enum ctl_exit migrate_give_up(struct ctl *ctl)
 {
     bool was_closed = false;
@@ -112,16 +120,7 @@ enum ctl_exit migrate_give_up(struct ctl *ctl)
     if (!ctl_connect(ctl, /* session */ true)) {
         return CTL_FAILED;
     }
-    enum err err = ctl_ask(ctl, REQUEST_SYNC(), NULL);
-    if (err == ERR_OK) {
-        err = ask_is_closed(ctl, &was_closed);
-    }
-    if (err == ERR_OK && was_closed) {
-        err = migrate_sessions_give_up(ctl, &ended);
-    }
-    if (err == ERR_OK && was_closed) {
-        err = ctl_ask(ctl, REQUEST_ZXID(0, .opens = true, .target = wire_text("/")), NULL);
-    }
+    enum err err = open_if_closed(ctl, &was_closed, &ended);
     if (err != ERR_OK) {
         return ctl_fail_with(ctl, NULL, err, err == ERR_PERM ? NEEDS_ROOT : err_text(err), NULL);
     }

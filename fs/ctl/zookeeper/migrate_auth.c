@@ -21,24 +21,21 @@ static void hide_arguments(const struct ctl *ctl)
 static enum err take_file(const char *file, struct migrate_auths *out, struct buffer *error)
 {
     size_t count_before = out->count;
-    enum err err = ini_read(file, /* is_secret */ true, &out->file, error);
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(ini_read(file, /* is_secret */ true, &out->file, error));
     for (char *rest = out->file.rest; rest != NULL;) {
         const char *line = strsep(&rest, "\r\n");
         if (line[0] == '\0') {
             continue;
         }
         if (out->count == CTL_LIST_MAX) {
-            (void)buffer_printf(error, "more than %u credentials", CTL_LIST_MAX);
+            buffer_printf(error, "more than %u credentials", CTL_LIST_MAX);
             return ERR_CONFIG;
         }
         out->items[out->count++] = line;
     }
     if (out->count == count_before) {
-        (void)buffer_printf(error, "the file needs a line such as digest:USER:PASSWORD");
+        buffer_printf(error, "the file needs a line such as digest:USER:PASSWORD");
         return ERR_CONFIG;
     }
     return ERR_OK;
@@ -46,7 +43,7 @@ static enum err take_file(const char *file, struct migrate_auths *out, struct bu
 
 bool migrate_auths_take(struct ctl *ctl, const char *file, struct migrate_auths *out)
 {
-    struct buffer error = {0};
+    AUTO(buffer_done) struct buffer error = {0};
 
     while (out->items[out->count] != NULL) {
         out->count++;
@@ -59,7 +56,6 @@ bool migrate_auths_take(struct ctl *ctl, const char *file, struct migrate_auths 
         (void)ctl_fail_because(ctl, file, err, "%s",
                                error.len != 0 ? (const char *)error.data : err_text(err));
     }
-    buffer_done(&error);
     return err == ERR_OK;
 }
 

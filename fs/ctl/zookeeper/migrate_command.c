@@ -59,14 +59,14 @@ static enum ctl_exit take_places(struct migration *migration, const char *there,
         here = has_files ? there : (const char *)migration->place.path.data;
     }
     enum err err = ctl_path(ctl, here != NULL ? here : "/", path);
-    if (err == ERR_OK && has_files) {
-        there = there != NULL ? there : (const char *)path->data;
-        err = path_check(there, strlen(there), NAME_BYTES_MAX);
-        if (err == ERR_OK) {
-            err = buffer_printf(&migration->place.path, "%s", there);
-        }
+    if (err != ERR_OK || !has_files) {
+        return ctl_end(ctl, here, err);
     }
-    return ctl_end(ctl, here, err);
+    if (there == NULL) {
+        there = (const char *)path->data;
+    }
+    buffer_printf(&migration->place.path, "%s", there);
+    return ctl_end(ctl, here, path_check(there, strlen(there), NAME_BYTES_MAX));
 }
 
 /* Opens the source and the target. The caller frees *out_zookeeper unless it is NULL. On failure, prints an error and

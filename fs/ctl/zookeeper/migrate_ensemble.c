@@ -45,7 +45,7 @@ static void on_children(void *arg, enum err err, const Wire__Answer *answer)
 
     for (size_t i = 0; err == ERR_OK && i < answer->n_entries; i++) {
         const Wire__Entry *entry = answer->entries[i];
-        err = migrate_add_name(task->subject, entry->name.data, entry->name.len);
+        migrate_add_name(task->subject, entry->name.data, entry->name.len);
         cookie = entry->cookie;
     }
     if (err != ERR_OK || answer->end) {
@@ -105,7 +105,10 @@ static enum err take_stored_acl(const Wire__Answer *answer, struct buffer *out)
     if (answer->acl.len == 0 || (answer->acl_of_mode && is_root)) {
         return acl_append(out, &acl_open);
     }
-    return answer->acl_of_mode ? ERR_OK : buffer_append(out, answer->acl.data, answer->acl.len);
+    if (!answer->acl_of_mode) {
+        buffer_append(out, answer->acl.data, answer->acl.len);
+    }
+    return ERR_OK;
 }
 
 /* ZooKeeper has no modes, so an export needs the ACL that says what clients may do here. */
@@ -115,7 +118,8 @@ static enum err take_effective_acl(const Wire__Answer *answer, struct migrate_no
         return ERR_OLD_REPLICAS;
     }
     out->has_mode = !ctl_is_equal(answer->effective_acl, answer->acl);
-    return buffer_append(&out->acl, answer->effective_acl.data, answer->effective_acl.len);
+    buffer_append(&out->acl, answer->effective_acl.data, answer->effective_acl.len);
+    return ERR_OK;
 }
 
 static void on_acl(void *arg, enum err err, const Wire__Answer *answer)
@@ -163,10 +167,8 @@ static void on_data(void *arg, enum err err, const Wire__Answer *answer)
     }
     task->transfer.version = answer->attr->version;
     task->subject->null_data = answer->attr->null_data;
-    err = buffer_append(data, answer->data.data, answer->data.len);
-    if (err != ERR_OK) {
-        migrate_done(task, err);
-    } else if (data->len >= answer->attr->data_bytes) {
+    buffer_append(data, answer->data.data, answer->data.len);
+    if (data->len >= answer->attr->data_bytes) {
         ask(task, REQUEST_XATTRS(AT(task)), on_acl);
     } else if (answer->data.len == 0) {
         migrate_done(task, ERR_MALFORMED); /* Without progress the read would never end. */

@@ -50,15 +50,10 @@ static void files_free(struct migrate_side *side)
     free(files);
 }
 
-/* On failure, prints an error and returns NULL. */
 static struct files *files_new(struct migration *migration, struct migrate_side side)
 {
-    struct files *files = calloc(1, sizeof *files);
+    struct files *files = xcalloc(1, sizeof *files);
 
-    if (files == NULL) {
-        migrate_no_memory(migration);
-        return NULL;
-    }
     *files = (struct files){.side = side, .migration = migration};
     files->side.name = "the files";
     files->side.free = files_free;
@@ -72,20 +67,19 @@ static struct files *files_new(struct migration *migration, struct migrate_side 
 static enum err list_names(struct image *image, const struct image_node *child,
                            struct migrate_node *out)
 {
-    enum err err = ERR_OK;
-
     buffer_clear(&out->names);
-    for (; child != NULL && err == ERR_OK && out->names.len < PAGE_BYTES;
-         child = LIST_NEXT(child, sibling)) {
+    for (; child != NULL && out->names.len < PAGE_BYTES; child = LIST_NEXT(child, sibling)) {
         size_t skipped = child->parent->path_len + 1;
         size_t len = child->path_len - skipped;
 
-        err = len <= UINT16_MAX ? migrate_add_name(out, child->path + skipped, len)
-                                : ERR_NAME_TOO_LONG;
+        if (len > UINT16_MAX) {
+            return ERR_NAME_TOO_LONG;
+        }
+        migrate_add_name(out, child->path + skipped, len);
         scratch_use(&image->scratch);
     }
     out->more_names = (uintptr_t)child;
-    return err;
+    return ERR_OK;
 }
 
 static enum err look(struct image *image, const struct image_node *node, struct migrate_node *out)
@@ -106,15 +100,16 @@ static enum err look(struct image *image, const struct image_node *node, struct 
 
 static enum err read_node(const struct image_node *node, struct migrate_node *out)
 {
-    enum err err = buffer_append(&out->data, node->data.data, node->data.len);
-
-    if (err != ERR_OK) {
-        return err;
+    /* No target takes such a node, so its data need not fit in memory. */
+    if (node->data.len > FILE_BYTES_LIMIT) {
+        return ERR_FILE_TOO_BIG;
     }
+    buffer_append(&out->data, node->data.data, node->data.len);
     out->null_data = node->data.is_null;
     out->acl_is_lost = node->acl.is_null;
     if (!out->acl_is_lost) {
-        return buffer_append(&out->acl, node->acl.data, node->acl.len);
+        buffer_append(&out->acl, node->acl.data, node->acl.len);
+        return ERR_OK;
     }
     /* The ACL is lost, so grant no permissions. As in ZooKeeper, only the user "super" can then access the node. */
     struct acl_line closed = acl_open;
@@ -148,9 +143,9 @@ static enum err refuse_stale(const struct image *image, const char *log_dir, str
         return ERR_OK;
     }
     if (message->len == 0) {
-        (void)buffer_printf(message, "%s: " FILES_NO_LOG, log_dir);
+        buffer_printf(message, "%s: " FILES_NO_LOG, log_dir);
     }
-    (void)buffer_printf(message, ". To import the files as they are, as for a backup, add --stale");
+    buffer_printf(message, ". To import the files as they are, as for a backup, add --stale");
     return ERR_INVALID;
 }
 
@@ -160,14 +155,11 @@ struct migrate_side *migrate_files_new(struct migration *migration, const char *
     struct files *files = files_new(migration, (struct migrate_side){.start = source_start});
     struct buffer message = {0};
 
-    if (files == NULL) {
-        return NULL;
-    }
     enum err err = files_read(dir, log_dir, &files->image, &message);
     if (err == ERR_MEMORY && scratch_has_address_limit()) {
         buffer_clear(&message);
-        (void)buffer_printf(
-            &message, "the files need more address space than half of ulimit -v: raise that limit");
+        buffer_printf(&message,
+                      "the files need more address space than half of ulimit -v: raise that limit");
     }
     if (err == ERR_OK && !migration->may_be_stale) {
         err = refuse_stale(&files->image, log_dir != NULL ? log_dir : dir, &message);
@@ -210,17 +202,14 @@ enum ctl_exit migrate_print_position(struct ctl *ctl, const char *dir, const cha
 /* Gets a zxid that is higher than any zxid that clients have seen, so that every node looks new to them. */
 static enum err next_zxid(struct ctl *ctl, uint64_t *out)
 {
-    Wire__Answer *answer = NULL;
-    enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
+    AUTO_ANSWER Wire__Answer *answer = NULL;
 
-    if (err == ERR_OK && answer->status == NULL) {
-        err = ERR_MALFORMED;
+    TRY(ctl_ask(ctl, REQUEST_STATUS(), &answer));
+    if (answer->status == NULL) {
+        return ERR_MALFORMED;
     }
-    if (err == ERR_OK) {
-        *out = ((answer->status->zookeeper_zxid >> EPOCH_BITS) + 1) << EPOCH_BITS;
-    }
-    ctl_free(answer);
-    return err;
+    *out = ((answer->status->zookeeper_zxid >> EPOCH_BITS) + 1) << EPOCH_BITS;
+    return ERR_OK;
 }
 
 static enum err write_node(struct files *files, const char *path, struct migrate_node *node)
@@ -250,22 +239,15 @@ static enum err write_node(struct files *files, const char *path, struct migrate
  * ACL. */
 static enum err write_first(struct files *files, struct migrate_node *root)
 {
-    struct migrate_node open = {.creates = 1};
-    enum err err = acl_append(&open.acl, &acl_open);
+    AUTO(buffer_done) struct buffer acl = {0};
 
+    TRY(acl_append(&acl, &acl_open));
+    struct migrate_node open = {.creates = 1, .acl = acl};
     files->has_root = true;
-    if (err == ERR_OK) {
-        err = write_node(files, "", root != NULL ? root : &open);
-    }
-    if (err == ERR_OK) {
-        err = write_node(files, "/zookeeper", &open);
-    }
+    TRY(write_node(files, "", root != NULL ? root : &open));
+    TRY(write_node(files, "/zookeeper", &open));
     open.creates = 0;
-    if (err == ERR_OK) {
-        err = write_node(files, "/zookeeper/quota", &open);
-    }
-    buffer_done(&open.acl);
-    return err;
+    return write_node(files, "/zookeeper/quota", &open);
 }
 
 static enum err make(struct files *files, const char *path, struct migrate_node *node)
@@ -327,9 +309,6 @@ struct migrate_side *migrate_snapshot_new(struct migration *migration, const cha
                        .is_new = true, .has_stamps = true, .start = target_start, .save = save});
     struct buffer error = {0};
 
-    if (files == NULL) {
-        return NULL;
-    }
     enum err err = migration->dry ? ERR_OK : next_zxid(migration->ctl, &files->zxid);
     if (err == ERR_OK && !migration->dry) {
         err = files_write_begin(dir, &files->writer, &error);

@@ -27,9 +27,8 @@ static bool is_copied(const struct migration *migration, const void *path, size_
 
 void migrate_note_gone(struct migration *migration, const char *path, size_t len)
 {
-    if (is_copied(migration, path, len) &&
-        buffer_append(&migration->gone, path, len + 1) != ERR_OK) {
-        migrate_no_memory(migration);
+    if (is_copied(migration, path, len)) {
+        buffer_append(&migration->gone, path, len + 1);
     }
 }
 
@@ -37,28 +36,21 @@ void migrate_find_gone(const struct migrate_task *task)
 {
     const char *from = task->from.len > 1 ? (const char *)task->from.data : "";
     struct migrate_seen at_source = {0};
-    struct buffer path = {0};
-    bool has_memory = true;
 
     if (!task->migration->follows) {
         return;
     }
-    for (size_t at = 0, len = 0; at < task->node.names.len && has_memory;) {
+    for (size_t at = 0, len = 0; at < task->node.names.len;) {
         const char *name = migrate_next_name(&task->node.names, &at, &len);
-        has_memory = migrate_seen_add(&at_source, migrate_hash_path(name, len));
+        migrate_seen_add(&at_source, migrate_hash_path(name, len));
     }
-    for (size_t at = 0, len = 0; at < task->there.names.len && has_memory;) {
+    for (size_t at = 0, len = 0; at < task->there.names.len;) {
         const char *name = migrate_next_name(&task->there.names, &at, &len);
         if (!migrate_seen_has(&at_source, migrate_hash_path(name, len))) {
-            buffer_clear(&path);
-            has_memory = buffer_printf(&path, "%s/%.*s", from, (int)len, name) == ERR_OK;
-            migrate_note_gone(task->migration, (const char *)path.data, path.len);
+            AUTO_FREE char *path = xprintf("%s/%.*s", from, (int)len, name);
+            migrate_note_gone(task->migration, path, strlen(path));
         }
     }
-    if (!has_memory) {
-        migrate_no_memory(task->migration);
-    }
-    buffer_done(&path);
     free(at_source.slots);
 }
 
@@ -76,12 +68,9 @@ static enum err remove_copied(struct migration *migration, struct buffer *path,
 
     for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
         const Wire__Entry *child = list.entries[i];
-        err = buffer_printf(path, "/%.*s", (int)child->name.len, (const char *)child->name.data);
-        if (err == ERR_OK) {
-            err = buffer_printf(source, "/%.*s", (int)child->name.len,
-                                (const char *)child->name.data);
-        }
-        if (err == ERR_OK && is_copied(migration, source->data, source->len)) {
+        buffer_printf(path, "/%.*s", (int)child->name.len, (const char *)child->name.data);
+        buffer_printf(source, "/%.*s", (int)child->name.len, (const char *)child->name.data);
+        if (is_copied(migration, source->data, source->len)) {
             err = remove_copied(migration, path, source, depth + 1);
         }
         path->len = path_len;
@@ -102,29 +91,22 @@ static enum err remove_copied(struct migration *migration, struct buffer *path,
 static void remove_gone(struct migration *migration)
 {
     size_t from_len = migration->from[1] != '\0' ? strlen(migration->from) : 0;
-    struct buffer path = {0};
-    struct buffer source = {0};
 
     for (size_t at = 0; at < migration->gone.len && !migrate_is_stopped(migration);) {
         const char *gone = (const char *)migration->gone.data + at;
-        buffer_clear(&path);
-        buffer_clear(&source);
-        enum err err = buffer_printf(&path, "%s%s", migration->to[1] != '\0' ? migration->to : "",
-                                     gone + from_len);
-        if (err == ERR_OK) {
-            err = buffer_printf(&source, "%s", gone);
-        }
-        if (err == ERR_OK) {
-            err = remove_copied(migration, &path, &source, 0);
-        }
+        AUTO(buffer_done) struct buffer path = {0};
+        AUTO(buffer_done) struct buffer source = {0};
+
+        buffer_printf(&path, "%s%s", migration->to[1] != '\0' ? migration->to : "",
+                      gone + from_len);
+        buffer_printf(&source, "%s", gone);
+        enum err err = remove_copied(migration, &path, &source, 0);
         if (err != ERR_OK) {
             migrate_fail(migration, gone, migration->target->name, err, NULL);
         }
         at += strlen(gone) + 1;
     }
     buffer_clear(&migration->gone);
-    buffer_done(&path);
-    buffer_done(&source);
 }
 
 /* ---- the servers of the source ---- */

@@ -8,11 +8,10 @@
 
 #define NS_PER_MS 1000000
 
-enum err migrate_add_name(struct migrate_node *node, const void *name, size_t len)
+void migrate_add_name(struct migrate_node *node, const void *name, size_t len)
 {
-    enum err err = buffer_append_be16(&node->names, (uint16_t)len);
-
-    return err == ERR_OK ? buffer_append(&node->names, name, len) : err;
+    buffer_append_be16(&node->names, (uint16_t)len);
+    buffer_append(&node->names, name, len);
 }
 
 const char *migrate_next_name(const struct buffer *names, size_t *at, size_t *out_len)

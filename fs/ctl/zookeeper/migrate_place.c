@@ -39,20 +39,18 @@ static bool next_host(const char **at, char host[256], uint16_t *out_port)
 }
 
 /* Formats the hosts with explicit ports, for ZooKeeper's library. */
-static enum err add_hosts(const char *text, struct buffer *out)
+static bool add_hosts(const char *text, struct buffer *out)
 {
-    enum err err = ERR_OK;
-
-    while (text != NULL && err == ERR_OK) {
+    while (text != NULL) {
         char host[256];
         uint16_t port = 0;
         if (!next_host(&text, host, &port)) {
-            return ERR_INVALID;
+            return false;
         }
-        err = buffer_printf(out, strchr(host, ':') != NULL ? "%s[%s]:%u" : "%s%s:%u",
-                            out->len > 0 ? "," : "", host, (unsigned)port);
+        buffer_printf(out, strchr(host, ':') != NULL ? "%s[%s]:%u" : "%s%s:%u",
+                      out->len > 0 ? "," : "", host, (unsigned)port);
     }
-    return err;
+    return true;
 }
 
 bool migrate_place_parse(const struct ctl *ctl, const char *argument, struct migrate_place *out)
@@ -61,16 +59,14 @@ bool migrate_place_parse(const struct ctl *ctl, const char *argument, struct mig
         strncmp(argument, SCHEME, strlen(SCHEME)) == 0 ? argument + strlen(SCHEME) : "";
     size_t hosts_len = strcspn(rest, "/");
     const char *path = rest[hosts_len] == '/' ? rest + hosts_len : "/";
-    char *hosts = strndup(rest, hosts_len);
-    bool is_valid = hosts != NULL && add_hosts(hosts, &out->hosts) == ERR_OK &&
-                    path_check(path, strlen(path), NAME_BYTES_MAX) == ERR_OK &&
-                    buffer_printf(&out->path, "%s", path) == ERR_OK;
+    AUTO_FREE char *hosts = xstrndup(rest, hosts_len);
 
-    free(hosts);
-    if (!is_valid) {
-        (void)ctl_usage(ctl, "'%s' is not zk://HOST:PORT[,HOST:PORT]/PATH", argument);
+    if (!add_hosts(hosts, &out->hosts) ||
+        path_check(path, strlen(path), NAME_BYTES_MAX) != ERR_OK) {
+        return BAD_USAGE(ctl, "'%s' is not zk://HOST:PORT[,HOST:PORT]/PATH", argument);
     }
-    return is_valid;
+    buffer_printf(&out->path, "%s", path);
+    return true;
 }
 
 /* ---- the newest zxid ---- */

@@ -62,9 +62,7 @@ void migrate_make_ancestors(struct migration *migration)
     struct migrate_task task = {.migration = migration, .node.creates = 1};
     const char *to = migration->to;
 
-    if (acl_append(&task.node.acl, &acl_open) != ERR_OK) {
-        migrate_no_memory(migration);
-    }
+    (void)acl_append(&task.node.acl, &acl_open);
     for (const char *slash = strchr(to + 1, '/');
          slash != NULL && !migration->failed && !migration->dry; slash = strchr(slash + 1, '/')) {
         enum err err = migrate_ask_now(&task, migration->target, OP_MAKE, (size_t)(slash - to));

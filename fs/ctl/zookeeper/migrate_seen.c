@@ -24,15 +24,12 @@ static uint64_t *slot_of(const struct migrate_seen *seen, uint64_t hash)
     return &seen->slots[at];
 }
 
-static bool grow(struct migrate_seen *seen)
+static void grow(struct migrate_seen *seen)
 {
     struct migrate_seen larger = {.count = seen->count,
                                   .capacity = seen->capacity != 0 ? 2 * seen->capacity : SLOTS_MIN};
 
-    larger.slots = calloc(larger.capacity, sizeof *larger.slots);
-    if (larger.slots == NULL) {
-        return false;
-    }
+    larger.slots = xcalloc(larger.capacity, sizeof *larger.slots);
     for (size_t i = 0; i < seen->capacity; i++) {
         if (seen->slots[i] > DROPPED) {
             *slot_of(&larger, seen->slots[i]) = seen->slots[i];
@@ -40,20 +37,18 @@ static bool grow(struct migrate_seen *seen)
     }
     free(seen->slots);
     *seen = larger;
-    return true;
 }
 
-bool migrate_seen_add(struct migrate_seen *seen, uint64_t hash)
+void migrate_seen_add(struct migrate_seen *seen, uint64_t hash)
 {
     if (migrate_seen_has(seen, hash)) {
-        return true;
+        return;
     }
-    if (2 * (seen->count + 1) > seen->capacity && !grow(seen)) {
-        return false;
+    if (2 * (seen->count + 1) > seen->capacity) {
+        grow(seen);
     }
     *slot_of(seen, hash) = hash;
     seen->count++;
-    return true;
 }
 
 bool migrate_seen_has(const struct migrate_seen *seen, uint64_t hash)

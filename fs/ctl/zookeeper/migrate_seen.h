@@ -19,8 +19,8 @@ struct migrate_seen {
     uint64_t *slots;
 };
 
-/* Adds a hash to the set. Returns false if memory runs out. */
-bool migrate_seen_add(struct migrate_seen *seen, uint64_t hash);
+/* Adds a hash to the set. */
+void migrate_seen_add(struct migrate_seen *seen, uint64_t hash);
 bool migrate_seen_has(const struct migrate_seen *seen, uint64_t hash);
 void migrate_seen_drop(struct migrate_seen *seen, uint64_t hash);
 /* The three hashes of a node. migrate_hash_path covers only the path. migrate_hash_node also changes with the data or

@@ -27,19 +27,18 @@ static enum err list_sessions(struct ctl *ctl,
                               enum err (*each)(void *arg, const Wire__Session *session), void *arg)
 {
     uint64_t after = 0;
-    enum err err = ctl_ask(ctl, REQUEST_SYNC(), NULL);
 
-    for (bool is_end = false; !is_end && err == ERR_OK;) {
-        Wire__Answer *page = NULL;
-        err = ctl_ask(ctl, REQUEST_SESSIONS(after), &page);
-        is_end = err != ERR_OK || page->end || page->n_sessions == 0;
-        for (size_t i = 0; err == ERR_OK && i < page->n_sessions; i++) {
+    TRY(ctl_ask(ctl, REQUEST_SYNC(), NULL));
+    for (bool is_end = false; !is_end;) {
+        AUTO_ANSWER Wire__Answer *page = NULL;
+        TRY(ctl_ask(ctl, REQUEST_SESSIONS(after), &page));
+        is_end = page->end || page->n_sessions == 0;
+        for (size_t i = 0; i < page->n_sessions; i++) {
             after = page->sessions[i]->id;
-            err = each(arg, page->sessions[i]);
+            TRY(each(arg, page->sessions[i]));
         }
-        ctl_free(page);
     }
-    return err;
+    return ERR_OK;
 }
 
 /* ---- imports ---- */
@@ -117,23 +116,17 @@ static enum err send_sessions(struct migration *migration)
 {
     struct ctl *ctl = migration->ctl;
     struct image *image = migration->image;
-    struct batch *batch = calloc(1, sizeof *batch);
+    AUTO_FREE struct batch *batch = xcalloc(1, sizeof *batch);
     uint64_t ended = 0;
 
-    if (batch == NULL) {
-        return ERR_MEMORY;
-    }
     Wire__Move *move =
         WIRE(Move, move, .logged_zxid = image->zxid, .epoch_zxid = image->current_epoch_zxid);
-    enum err err = ctl_ask(ctl, REQUEST_ZXID(migration->zxid, .move = move), NULL);
-    if (err == ERR_OK) {
-        err = migrate_sessions_give_up(ctl, &ended);
+    TRY(ctl_ask(ctl, REQUEST_ZXID(migration->zxid, .move = move), NULL));
+    TRY(migrate_sessions_give_up(ctl, &ended));
+    for (fill_batch(image, batch); batch->count != 0; fill_batch(image, batch)) {
+        TRY(send_batch(ctl, batch, ended != 0 ? ctl->timeout_ms : 0));
     }
-    for (fill_batch(image, batch); err == ERR_OK && batch->count != 0; fill_batch(image, batch)) {
-        err = send_batch(ctl, batch, ended != 0 ? ctl->timeout_ms : 0);
-    }
-    free(batch);
-    return err;
+    return ERR_OK;
 }
 
 static void drop_sessions(struct migration *migration, const char *why)
@@ -158,9 +151,9 @@ static enum err begin_import(struct migration *migration)
         return ERR_OK;
     }
     /* The clients of an earlier move may have returned to ZooKeeper, and taken locks there that this copy lacks. */
-    enum err err = end_sessions(migration->ctl, end_if_parked, &ended);
+    TRY(end_sessions(migration->ctl, end_if_parked, &ended));
     bool will_open = migration->is_closed && migration->to[1] == '\0';
-    return err == ERR_OK && will_open ? migrate_sessions_give_up(migration->ctl, &ended) : err;
+    return will_open ? migrate_sessions_give_up(migration->ctl, &ended) : ERR_OK;
 }
 
 enum err migrate_sessions_end(struct migration *migration)

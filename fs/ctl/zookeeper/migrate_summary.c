@@ -115,11 +115,6 @@ const char *migrate_target_hint(const struct migrate_task *task)
     return is_closed ? "an ACL at the target forbids it: use --auth, or an empty target" : NULL;
 }
 
-void migrate_no_memory(struct migration *migration)
-{
-    migrate_fail(migration, NULL, NULL, ERR_MEMORY, NULL);
-}
-
 void migrate_taken_over(struct migration *migration)
 {
     migration->is_taken_over = true;
@@ -135,8 +130,8 @@ void migrate_note_loss(struct migration *migration, enum migrate_loss kind, cons
     struct migrate_lost *lost = &migration->lost[kind];
 
     lost->count++;
-    if (lost->example_count < EXAMPLES_MAX &&
-        buffer_append(&lost->examples, path, strlen(path) + 1) == ERR_OK) {
+    if (lost->example_count < EXAMPLES_MAX) {
+        buffer_append(&lost->examples, path, strlen(path) + 1);
         lost->example_count++;
     }
 }

@@ -196,8 +196,11 @@ static void on_looked(int rc, const struct String_vector *names, const struct St
         take_stat(stat, out);
         for (int32_t i = 0; i < names->count && request->err == ERR_OK; i++) {
             size_t len = strlen(names->data[i]);
-            request->err =
-                len <= UINT16_MAX ? migrate_add_name(out, names->data[i], len) : ERR_TOO_BIG;
+            if (len <= UINT16_MAX) {
+                migrate_add_name(out, names->data[i], len);
+            } else {
+                request->err = ERR_TOO_BIG;
+            }
         }
     }
     answered(request, rc);
@@ -211,7 +214,7 @@ static void on_data(int rc, const char *value, int len, const struct Stat *stat,
     buffer_clear(&request->task->subject->data);
     request->task->subject->null_data = rc == ZOK && len < 0;
     if (rc == ZOK && len > 0) {
-        request->err = buffer_append(&request->task->subject->data, value, (size_t)len);
+        buffer_append(&request->task->subject->data, value, (size_t)len);
     }
     answered(request, rc);
 }
@@ -272,7 +275,7 @@ static void on_void(int rc, const void *data)
 /* ---- sending ---- */
 
 /* Converts an ACL to the library's form. The strings follow the vector in the same allocation. */
-static enum err acl_vector(const struct buffer *list, struct ACL_vector *out)
+static void acl_vector(const struct buffer *list, struct ACL_vector *out)
 {
     struct acl_line line;
     size_t at = 0;
@@ -283,10 +286,7 @@ static enum err acl_vector(const struct buffer *list, struct ACL_vector *out)
     }
     /* list->len bytes are enough for the strings. Each encoded ACL line has two strings and 7 bytes of numbers. The
      * numbers are not copied, which leaves room for the two NULs. */
-    out->data = calloc(1, count * sizeof *out->data + list->len + 1);
-    if (out->data == NULL) {
-        return ERR_MEMORY;
-    }
+    out->data = xcalloc(1, count * sizeof *out->data + list->len + 1);
     char *strings = (char *)(out->data + count);
     out->count = 0;
     at = 0;
@@ -300,7 +300,6 @@ static enum err acl_vector(const struct buffer *list, struct ACL_vector *out)
         memcpy(strings, line.id, line.id_len);
         strings += line.id_len + 1;
     }
-    return ERR_OK;
 }
 
 /* Returns the data length to pass to ZooKeeper's library, which expects -1 for null data. */
@@ -408,17 +407,14 @@ static enum err target_acl(const struct migrate_node *node, struct ACL_vector *o
                                             .scheme = (const uint8_t *)"auth",
                                             .scheme_len = 4,
                                             .id = (const uint8_t *)""};
-    struct buffer list = {0};
-    enum err err = buffer_append(&list, node->acl.data, node->acl.len);
+    AUTO(buffer_done) struct buffer list = {0};
 
-    if (err == ERR_OK && node->admits_session) {
-        err = acl_append(&list, &session);
+    buffer_append(&list, node->acl.data, node->acl.len);
+    if (node->admits_session) {
+        TRY(acl_append(&list, &session));
     }
-    if (err == ERR_OK) {
-        err = acl_vector(&list, out);
-    }
-    buffer_done(&list);
-    return err;
+    acl_vector(&list, out);
+    return ERR_OK;
 }
 
 static void send_request(struct request *request)
@@ -687,18 +683,10 @@ static void on_synced(int rc, const char *path, const void *data)
 static void start(struct migrate_task *task)
 {
     struct side *side = (struct side *)task->side;
-    struct request *request = calloc(1, sizeof *request);
-    struct request *acl = task->op == OP_READ ? calloc(1, sizeof *acl) : NULL;
-    struct raise_ops *ops = task->op == OP_RAISE ? calloc(1, sizeof *ops) : NULL;
+    struct request *request = xcalloc(1, sizeof *request);
+    struct request *acl = task->op == OP_READ ? xcalloc(1, sizeof *acl) : NULL;
+    struct raise_ops *ops = task->op == OP_RAISE ? xcalloc(1, sizeof *ops) : NULL;
 
-    if (request == NULL || (task->op == OP_READ && acl == NULL) ||
-        (task->op == OP_RAISE && ops == NULL)) {
-        free(request);
-        free(acl);
-        free(ops);
-        migrate_done(task, ERR_MEMORY);
-        return;
-    }
     *request = (struct request){.side = side, .task = task, .other = acl, .ops = ops};
     if (acl != NULL) {
         *acl = (struct request){.side = side, .task = task, .other = request, .reads_acl = true};
@@ -759,12 +747,8 @@ static bool are_auths(const char *const *auths)
 
 struct migrate_side *migrate_zookeeper_new(struct migration *migration, const char *const *auths)
 {
-    struct side *side = calloc(1, sizeof *side);
+    struct side *side = xcalloc(1, sizeof *side);
 
-    if (side == NULL) {
-        migrate_no_memory(migration);
-        return NULL;
-    }
     *side = (struct side){
         .side = {.name = "ZooKeeper",
                  .obeys_acls = true,

@@ -20,7 +20,7 @@
  * `dir` if NULL. The caller must call image_done on `out`, even after an error.
  *
  * Fails with ERR_NO_NODE if there is no snapshot or if transactions are missing. Fails with ERR_MALFORMED if a file is
- * damaged. `message` explains these errors, and also disk errors. Other possible errors are ERR_MEMORY and
+ * damaged. `message` explains these errors, and also disk errors. Other possible errors are those of scratch_take, and
  * ERR_NAME_TOO_LONG. On success, `message` gets a warning in three cases: no log follows the snapshot (as in most
  * backups), the last log of an epoch is incomplete, or an epoch file is unusable. */
 enum err files_read(const char *dir, const char *log_dir, struct image *out,
@@ -41,7 +41,7 @@ enum err files_read_position(const char *dir, const char *log_dir, struct files_
 
 struct files_writer;
 
-/* Creates the directory DIR/version-2. Fails with ERR_MEMORY or ERR_NAME_TOO_LONG, with ERR_NOT_EMPTY if the
+/* Creates the directory DIR/version-2. Fails with ERR_NAME_TOO_LONG, with ERR_NOT_EMPTY if the
  * directory exists, or with a disk error. In the last two cases `error` gets a message. */
 enum err files_write_begin(const char *dir, struct files_writer **out, struct buffer *error);
 /* Writes a node. Its parent must have been written before. The first node is the root, whose path is empty. `acl` has
@@ -62,7 +62,7 @@ void files_write_drop(struct files_writer *writer);
 /* ---- the content of one file ---- */
 
 /* Loads a snapshot into the image. The bytes must outlive the image. Fails with ERR_MALFORMED if they are not a
- * complete snapshot. May also fail with ERR_MEMORY or an error of scratch_take. */
+ * complete snapshot. May also fail with an error of scratch_take. */
 enum err files_take_snapshot(const uint8_t *bytes, size_t len, struct image *image);
 
 /* Applies the transactions after image->zxid. An incomplete entry is treated as the end of the file and sets
@@ -71,7 +71,7 @@ enum err files_take_snapshot(const uint8_t *bytes, size_t len, struct image *ima
 enum err files_take_log(const uint8_t *bytes, size_t len, struct image *image);
 
 /* Reads a plain, gzip or snappy file and stores its uncompressed content in the scratch area. Fails with ERR_MALFORMED
- * if the file is damaged. May also fail with ERR_MEMORY, a disk error or an error of scratch_take. */
+ * if the file is damaged. May also fail with a disk error or an error of scratch_take. */
 enum err files_unpack(const char *path, struct scratch *scratch, struct jute_bytes *out);
 
 /* ---- records that snapshots and logs share (snapshot.c) ---- */
@@ -84,7 +84,7 @@ enum err files_unpack(const char *path, struct scratch *scratch, struct jute_byt
 bool files_take_header(struct jute_in *in, const char letters[4]);
 
 /* Reads a vector of ACLs and stores it in the scratch area, in the format of common/node/acl.h. Fails with ERR_MALFORMED,
- * ERR_MEMORY or an error of scratch_take. */
+ * an error of scratch_take. */
 enum err files_take_acl(struct jute_in *in, struct scratch *scratch, struct jute_bytes *out);
 
 /* Returns the password of a session in `out`, which has PASSWORD_BYTES. ZooKeeper stores none, but computes each from the id. */

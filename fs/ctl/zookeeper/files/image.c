@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "common/base/omap.h"
+#include "common/base/scope.h"
 
 /* The upper 24 bits of the owner field have this value if the field encodes a TTL (ZooKeeper's EphemeralType). */
 #define TTL_MARK 0xff0000u
@@ -68,10 +69,7 @@ enum err image_make(struct image *image, const char *path, size_t len, struct im
         return ERR_NO_NODE;
     }
     void *room = NULL;
-    enum err err = scratch_take(&image->scratch, sizeof(struct image_node), &room);
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(scratch_take(&image->scratch, sizeof(struct image_node), &room));
     struct image_node *node = room;
     *node = (struct image_node){.path = path, .path_len = len, .parent = parent};
     (void)RB_INSERT(image_paths, &image->nodes, node);
@@ -131,12 +129,10 @@ enum err image_add_session(struct image *image, uint64_t id, int32_t timeout_ms)
         known->timeout_ms = timeout_ms;
         return ERR_OK;
     }
-    enum err err = scratch_copy(&image->scratch, &session, sizeof session, &copy);
-    if (err == ERR_OK) {
-        (void)RB_INSERT(image_sessions, &image->sessions, (struct image_session *)copy);
-        image->session_count++;
-    }
-    return err;
+    TRY(scratch_copy(&image->scratch, &session, sizeof session, &copy));
+    (void)RB_INSERT(image_sessions, &image->sessions, (struct image_session *)copy);
+    image->session_count++;
+    return ERR_OK;
 }
 
 bool image_has_session(struct image *image, uint64_t id)

@@ -56,14 +56,16 @@ static enum err create(const struct header *header, int32_t type, struct jute_in
     struct jute_bytes data = jute_bytes(in);
     struct jute_bytes acl = {0};
     struct image_node *node = NULL;
-    enum err err = files_take_acl(in, &image->scratch, &acl);
+
+    TRY(files_take_acl(in, &image->scratch, &acl));
     bool is_ephemeral = type != CREATE_CONTAINER && type != CREATE_TTL && jute_bool(in);
     int32_t parent_cversion = in->left >= 4 ? jute_int(in) : -1; /* absent in older logs */
     int64_t ttl_owner = type == CREATE_TTL ? image_owner_of_ttl((uint64_t)jute_long(in)) : 0;
-
-    if (err == ERR_OK && !in->bad) {
-        err = image_make(image, (const char *)path.data, path.len, &node);
-        err = err == ERR_EXISTS || err == ERR_NO_NODE || err == ERR_BAD_NAME ? ERR_OK : err;
+    if (!in->bad) {
+        enum err err = image_make(image, (const char *)path.data, path.len, &node);
+        if (err != ERR_OK && err != ERR_EXISTS && err != ERR_NO_NODE && err != ERR_BAD_NAME) {
+            return err;
+        }
     }
     if (node != NULL) {
         node->stat =
@@ -91,7 +93,7 @@ static enum err create(const struct header *header, int32_t type, struct jute_in
             parent->pzxid = header->zxid;
         }
     }
-    return err;
+    return ERR_OK;
 }
 
 static void set_data(const struct header *header, struct jute_in *in, struct image *image)
@@ -113,15 +115,15 @@ static enum err set_acl(struct jute_in *in, struct image *image)
 {
     struct jute_bytes path = jute_bytes(in);
     struct jute_bytes acl = {0};
-    enum err err = files_take_acl(in, &image->scratch, &acl);
-    int32_t version = jute_int(in);
-    struct image_node *node = err != ERR_OK ? NULL : node_at(image, in, &path);
 
+    TRY(files_take_acl(in, &image->scratch, &acl));
+    int32_t version = jute_int(in);
+    struct image_node *node = node_at(image, in, &path);
     if (node != NULL) {
         node->acl = acl;
         node->stat.aversion = version;
     }
-    return err;
+    return ERR_OK;
 }
 
 /* Reads the path of a removed node, and raises the pzxid of its parent. The snapshot may have the parent from before the
@@ -186,31 +188,30 @@ static bool has_failed(struct jute_in in)
 /* The parts of a multi have no headers of their own. A nested multi is malformed. */
 static enum err multi(const struct header *header, struct jute_in *in, struct image *image)
 {
-    enum err err = ERR_OK;
-
     if (has_failed(*in)) {
         return ERR_OK;
     }
-    for (size_t left = jute_count(in, PART_LEAST); left > 0 && err == ERR_OK; left--) {
+    for (size_t left = jute_count(in, PART_LEAST); left > 0; left--) {
         int32_t type = jute_int(in);
         struct jute_bytes part = jute_bytes(in);
         struct jute_in bytes = jute_in(part.data, part.len);
-        err = in->bad || type == MULTI ? ERR_MALFORMED : apply(header, type, &bytes, image);
+        if (in->bad || type == MULTI) {
+            return ERR_MALFORMED;
+        }
+        TRY(apply(header, type, &bytes, image));
     }
-    return err;
+    return ERR_OK;
 }
 
 static enum err apply(const struct header *header, int32_t type, struct jute_in *in,
                       struct image *image)
 {
-    enum err err = ERR_OK;
-
     switch (type) {
     case CREATE:
     case CREATE2:
     case CREATE_CONTAINER:
     case CREATE_TTL:
-        err = create(header, type, in, image);
+        TRY(create(header, type, in, image));
         break;
     case DELETE:
     case DELETE_CONTAINER:
@@ -221,13 +222,13 @@ static enum err apply(const struct header *header, int32_t type, struct jute_in 
         set_data(header, in, image);
         break;
     case SET_ACL:
-        err = set_acl(in, image);
+        TRY(set_acl(in, image));
         break;
     case MULTI:
-        err = multi(header, in, image);
+        TRY(multi(header, in, image));
         break;
     case CREATE_SESSION:
-        err = image_add_session(image, (uint64_t)header->session, jute_int(in));
+        TRY(image_add_session(image, (uint64_t)header->session, jute_int(in)));
         break;
     case CLOSE_SESSION:
         close_session(header, *in, image);
@@ -235,7 +236,7 @@ static enum err apply(const struct header *header, int32_t type, struct jute_in 
     default: /* Errors and checks change nothing. */
         break;
     }
-    return err == ERR_OK && in->bad ? ERR_MALFORMED : err;
+    return in->bad ? ERR_MALFORMED : ERR_OK;
 }
 
 static enum err take_entry(const struct jute_bytes *entry, struct image *image)
@@ -267,9 +268,11 @@ static bool is_zeros(const struct jute_in *in)
 enum err files_take_log(const uint8_t *bytes, size_t len, struct image *image)
 {
     struct jute_in in = jute_in(bytes, len);
-    enum err err = files_take_header(&in, "ZKLG") ? ERR_OK : ERR_MALFORMED;
 
-    while (err == ERR_OK) {
+    if (!files_take_header(&in, "ZKLG")) {
+        return ERR_MALFORMED;
+    }
+    for (;;) {
         const struct jute_in rest = in;
         int64_t sum = jute_long(&in);
         struct jute_bytes entry = jute_bytes(&in);
@@ -282,9 +285,9 @@ enum err files_take_log(const uint8_t *bytes, size_t len, struct image *image)
         }
         in.at++;
         in.left--;
-        err = sum == (int64_t)adler32_z(adler32_z(0, NULL, 0), entry.data, entry.len)
-                  ? take_entry(&entry, image)
-                  : ERR_MALFORMED;
+        if (sum != (int64_t)adler32_z(adler32_z(0, NULL, 0), entry.data, entry.len)) {
+            return ERR_MALFORMED;
+        }
+        TRY(take_entry(&entry, image));
     }
-    return err;
 }

@@ -28,10 +28,7 @@ struct found {
 };
 
 /* The files of one kind in a directory, by ascending zxid. */
-struct list {
-    struct found *files;
-    size_t count;
-};
+NAMED_ARRAY(list, struct found);
 
 static int compare(const void *a, const void *b)
 {
@@ -56,32 +53,32 @@ static bool take_name(const char *name, const char *kind, struct found *out)
     return *end == '\0' || strcmp(end, ".gz") == 0 || strcmp(end, ".snappy") == 0;
 }
 
-/* Lists the files of one kind in `dir`. The caller frees out->files, even after an error. Fails with ERR_MEMORY, or
- * with ERR_IO and an explanation in `message`. */
+static void list_done(struct list *list)
+{
+    ARRAY_DONE(list);
+}
+
+/* Lists the files of one kind in `dir`. Fails with ERR_IO and an explanation in `message`. */
 static enum err list_files(const char *dir, const char *kind, struct list *out,
                            struct buffer *message)
 {
     DIR *open = opendir(dir);
-    ARRAY(struct found) files = {0};
-    enum err err = ERR_OK;
 
-    *out = (struct list){.count = 0};
     if (open == NULL) {
-        (void)buffer_printf(message, "%s: %s", dir, strerror(errno));
+        buffer_printf(message, "%s: %s", dir, strerror(errno));
         return ERR_IO;
     }
-    for (const struct dirent *entry; err == ERR_OK && (entry = readdir(open)) != NULL;) {
+    for (const struct dirent *entry; (entry = readdir(open)) != NULL;) {
         struct found found;
-        if (take_name(entry->d_name, kind, &found) && files.count < FILES_MAX) {
-            err = ARRAY_APPEND(&files, found);
+        if (take_name(entry->d_name, kind, &found) && out->count < FILES_MAX) {
+            ARRAY_APPEND(out, found);
         }
     }
     (void)closedir(open);
-    *out = (struct list){.files = files.items, .count = files.count};
     if (out->count != 0) {
-        qsort(out->files, out->count, sizeof(*out->files), compare);
+        qsort(out->items, out->count, sizeof(*out->items), compare);
     }
-    return err;
+    return ERR_OK;
 }
 
 /* ---- the snapshot ---- */
@@ -98,8 +95,8 @@ static enum err read_snapshot(const char *path, struct image *out, struct buffer
     buffer_clear(message);
     if (err != ERR_OK) {
         image_done(out);
-        (void)buffer_printf(message, "%s: %s", path,
-                            err == ERR_MALFORMED ? "not a complete snapshot" : err_text(err));
+        buffer_printf(message, "%s: %s", path,
+                      err == ERR_MALFORMED ? "not a complete snapshot" : err_text(err));
     }
     return err;
 }
@@ -109,23 +106,22 @@ static enum err read_snapshot(const char *path, struct image *out, struct buffer
 static enum err read_newest(const char *dir, struct image *out, char path[FILE_PATH_BYTES],
                             struct buffer *message)
 {
-    struct list list;
-    enum err err = list_files(dir, "snapshot", &list, message);
+    AUTO(list_done) struct list list = {0};
 
-    if (err == ERR_OK && list.count == 0) {
-        err = ERR_NO_NODE;
-        (void)buffer_printf(message, "%s: no ZooKeeper snapshot found", dir);
+    TRY(list_files(dir, "snapshot", &list, message));
+    if (list.count == 0) {
+        buffer_printf(message, "%s: no ZooKeeper snapshot found", dir);
+        return ERR_NO_NODE;
     }
-    for (size_t i = err == ERR_OK ? list.count : 0; i > 0; i--) {
-        (void)snprintf(path, FILE_PATH_BYTES, "%s/%s", dir, list.files[i - 1].name);
-        err = read_snapshot(path, out, message);
+    for (size_t i = list.count; i > 0; i--) {
+        (void)snprintf(path, FILE_PATH_BYTES, "%s/%s", dir, list.items[i - 1].name);
+        enum err err = read_snapshot(path, out, message);
         if (err != ERR_MALFORMED) {
-            out->zxid = list.files[i - 1].zxid;
-            break;
+            out->zxid = list.items[i - 1].zxid;
+            return err;
         }
     }
-    free(list.files);
-    return err;
+    return ERR_MALFORMED;
 }
 
 /* ---- its logs ---- */
@@ -148,10 +144,10 @@ static enum err refuse_gap(const char *dir, const struct found *log, const struc
         return ERR_OK;
     }
     buffer_clear(message);
-    (void)buffer_printf(message,
-                        "%s: the transactions from 0x%llx to 0x%llx are missing: copy the complete "
-                        "log too, or only the snapshot",
-                        dir, (unsigned long long)next, (unsigned long long)log->zxid - 1);
+    buffer_printf(message,
+                  "%s: the transactions from 0x%llx to 0x%llx are missing: copy the complete "
+                  "log too, or only the snapshot",
+                  dir, (unsigned long long)next, (unsigned long long)log->zxid - 1);
     return ERR_NO_NODE;
 }
 
@@ -162,10 +158,10 @@ static void warn_if_truncated(const char *dir, const struct found *log, const st
                               struct buffer *message)
 {
     if (image->log_is_cut && is_later_epoch(log->zxid, image->zxid) && message->len == 0) {
-        (void)buffer_printf(message,
-                            "%s: the log before %s has an incomplete entry after zxid 0x%llx. "
-                            "Unless the server crashed there, changes are missing",
-                            dir, log->name, (unsigned long long)image->zxid);
+        buffer_printf(message,
+                      "%s: the log before %s has an incomplete entry after zxid 0x%llx. "
+                      "Unless the server crashed there, changes are missing",
+                      dir, log->name, (unsigned long long)image->zxid);
     }
 }
 
@@ -185,32 +181,29 @@ static enum err read_log(const char *dir, const struct found *log, struct image 
         buffer_clear(message);
     }
     if (err == ERR_MALFORMED) {
-        (void)buffer_printf(message, "%s: the log is damaged after zxid 0x%llx", path,
-                            (unsigned long long)MAX(image->logged_zxid + 1, log->zxid) - 1);
+        buffer_printf(message, "%s: the log is damaged after zxid 0x%llx", path,
+                      (unsigned long long)MAX(image->logged_zxid + 1, log->zxid) - 1);
     } else if (err != ERR_OK) {
-        (void)buffer_printf(message, "%s: %s", path, err_text(err));
+        buffer_printf(message, "%s: %s", path, err_text(err));
     }
     return err;
 }
 
 static enum err read_logs(const char *dir, struct image *image, struct buffer *message)
 {
-    struct list list;
+    AUTO(list_done) struct list list = {0};
     const uint64_t first = image->zxid;
-    enum err err = list_files(dir, "log", &list, message);
 
-    for (size_t i = 0; i < list.count && err == ERR_OK; i++) {
-        if (i + 1 < list.count && list.files[i + 1].zxid <= first) {
+    TRY(list_files(dir, "log", &list, message));
+    for (size_t i = 0; i < list.count; i++) {
+        if (i + 1 < list.count && list.items[i + 1].zxid <= first) {
             continue; /* the snapshot covers this whole log */
         }
-        warn_if_truncated(dir, &list.files[i], image, message);
-        err = refuse_gap(dir, &list.files[i], image, message);
-        if (err == ERR_OK) {
-            err = read_log(dir, &list.files[i], image, message);
-        }
+        warn_if_truncated(dir, &list.items[i], image, message);
+        TRY(refuse_gap(dir, &list.items[i], image, message));
+        TRY(read_log(dir, &list.items[i], image, message));
     }
-    free(list.files);
-    return err;
+    return ERR_OK;
 }
 
 /* ---- its epochs ---- */
@@ -237,7 +230,7 @@ static uint64_t read_epoch(const char *dir, const char *name, struct buffer *mes
     if (parse_u64(text, 0, ZXID_ABOVE_MAX >> EPOCH_SHIFT, &epoch) == ERR_OK) {
         return epoch << EPOCH_SHIFT;
     }
-    (void)buffer_printf(
+    buffer_printf(
         message,
         "%s%s: %s. If clients have seen a higher zxid than the log has, name it with --zxid",
         message->len != 0 ? "; " : "", path, trouble);
@@ -274,24 +267,18 @@ enum err files_read(const char *dir, const char *log_dir, struct image *out, str
         /* A single file, for example a snapshot downloaded from ZooKeeper's admin server. */
         return read_snapshot(data, out, message);
     }
-    enum err err = read_newest(data, out, snapshot, message);
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(read_newest(data, out, snapshot, message));
     if (!version_dir(log_dir != NULL ? log_dir : dir, logs)) {
         return ERR_NAME_TOO_LONG;
     }
     uint64_t zxid = out->zxid;
-    err = read_logs(logs, out, message);
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(read_logs(logs, out, message));
     /* A snapshot from the very start of an epoch can be complete without a log, as those of write.c are. A server's
      * first snapshot is empty. */
     bool needs_log = (uint32_t)zxid != 0 || zxid == 0;
     if (needs_log && (out->logged_zxid < zxid || out->logged_zxid == 0)) {
         buffer_clear(message);
-        (void)buffer_printf(message, "%s: " FILES_NO_LOG, snapshot);
+        buffer_printf(message, "%s: " FILES_NO_LOG, snapshot);
     }
     out->current_epoch_zxid = read_epoch(data, "currentEpoch", message);
     uint64_t accepted_zxid = read_epoch(data, "acceptedEpoch", message);
@@ -302,17 +289,16 @@ enum err files_read(const char *dir, const char *log_dir, struct image *out, str
 /* The newest log may have no entry yet. */
 static enum err read_last_zxid(const char *dir, uint64_t *out, struct buffer *message)
 {
+    AUTO(image_done)
     struct image image = {.zxid = UINT64_MAX}; /* so that no transaction is applied */
-    struct list list;
-    enum err err = list_files(dir, "log", &list, message);
+    AUTO(list_done) struct list list = {0};
 
-    for (size_t i = list.count; err == ERR_OK && i > 0 && image.logged_zxid == 0; i--) {
-        err = read_log(dir, &list.files[i - 1], &image, message);
+    TRY(list_files(dir, "log", &list, message));
+    for (size_t i = list.count; i > 0 && image.logged_zxid == 0; i--) {
+        TRY(read_log(dir, &list.items[i - 1], &image, message));
     }
     *out = image.logged_zxid;
-    image_done(&image);
-    free(list.files);
-    return err;
+    return ERR_OK;
 }
 
 enum err files_read_position(const char *dir, const char *log_dir, struct files_position *out,
@@ -324,16 +310,13 @@ enum err files_read_position(const char *dir, const char *log_dir, struct files_
     if (!version_dir(dir, data) || !version_dir(log_dir != NULL ? log_dir : dir, logs)) {
         return ERR_NAME_TOO_LONG;
     }
-    enum err err = read_last_zxid(logs, &out->zxid, message);
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(read_last_zxid(logs, &out->zxid, message));
     out->epoch = (uint32_t)(read_epoch(data, "currentEpoch", message) >> EPOCH_SHIFT);
     if (message->len != 0) {
         return ERR_MALFORMED;
     }
     if (out->zxid == 0) {
-        (void)buffer_printf(message, "%s: " FILES_NO_LOG, logs);
+        buffer_printf(message, "%s: " FILES_NO_LOG, logs);
     }
     return ERR_OK;
 }

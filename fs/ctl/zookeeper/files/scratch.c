@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/scope.h"
 
 /* The most address space to reserve. It cannot be much larger, because some arm64 kernels give a process only 512 GiB. */
 #define ADDRESSES_MAX  (sizeof(size_t) > 4 ? (size_t)1 << 37 : (size_t)1 << 30)
@@ -81,10 +82,8 @@ static enum err begin(struct scratch *scratch)
 
 enum err scratch_take(struct scratch *scratch, size_t len, void **out)
 {
-    enum err err = scratch->bytes == NULL ? begin(scratch) : ERR_OK;
-
-    if (err != ERR_OK) {
-        return err;
+    if (scratch->bytes == NULL) {
+        TRY(begin(scratch));
     }
     if (len > scratch->addresses - scratch->len) {
         return ERR_MEMORY;
@@ -107,12 +106,11 @@ enum err scratch_take(struct scratch *scratch, size_t len, void **out)
 
 enum err scratch_copy(struct scratch *scratch, const void *bytes, size_t len, void **out)
 {
-    enum err err = scratch_take(scratch, len, out);
-
-    if (err == ERR_OK && len > 0) {
+    TRY(scratch_take(scratch, len, out));
+    if (len > 0) {
         memcpy(*out, bytes, len);
     }
-    return err;
+    return ERR_OK;
 }
 
 void scratch_return(struct scratch *scratch, size_t len)

@@ -45,26 +45,22 @@ bool files_take_header(struct jute_in *in, const char letters[4])
     return !in->bad && magic == get_be32((const uint8_t *)letters) && version == FILES_VERSION;
 }
 
-/* If `err` is ERR_OK, copies the ACL lines into the scratch area. Always frees `lines`. */
-static enum err store_acl(enum err err, struct buffer *lines, struct scratch *scratch,
+/* Copies the ACL lines into the scratch area. */
+static enum err store_acl(const struct buffer *lines, struct scratch *scratch,
                           struct jute_bytes *out)
 {
     void *copy = NULL;
 
-    if (err == ERR_OK) {
-        err = scratch_copy(scratch, lines->data, lines->len, &copy);
-    }
+    TRY(scratch_copy(scratch, lines->data, lines->len, &copy));
     *out = (struct jute_bytes){.data = copy, .len = lines->len};
-    buffer_done(lines);
-    return err;
+    return ERR_OK;
 }
 
 enum err files_take_acl(struct jute_in *in, struct scratch *scratch, struct jute_bytes *out)
 {
-    struct buffer lines = {0};
-    enum err err = ERR_OK;
+    AUTO(buffer_done) struct buffer lines = {.max = FILE_BYTES_LIMIT};
 
-    for (size_t left = jute_count(in, ACL_LINE_LEAST); left > 0 && err == ERR_OK; left--) {
+    for (size_t left = jute_count(in, ACL_LINE_LEAST); left > 0; left--) {
         uint32_t perms = (uint32_t)jute_int(in);
         struct jute_bytes scheme = jute_bytes(in);
         struct jute_bytes id = jute_bytes(in);
@@ -74,21 +70,20 @@ enum err files_take_acl(struct jute_in *in, struct scratch *scratch, struct jute
                                       .id = id.data,
                                       .id_len = (uint16_t)id.len};
 
-        err = in->bad || scheme.len > UINT8_MAX || id.len > UINT16_MAX ? ERR_MALFORMED
-                                                                       : acl_append(&lines, &line);
+        if (in->bad || scheme.len > UINT8_MAX || id.len > UINT16_MAX) {
+            return ERR_MALFORMED;
+        }
+        TRY(acl_append(&lines, &line));
     }
-    return store_acl(in->bad ? ERR_MALFORMED : err, &lines, scratch, out);
+    return in->bad ? ERR_MALFORMED : store_acl(&lines, scratch, out);
 }
 
 static enum err add_acl(struct scratch *scratch, const struct numbered_acl *acl,
                         struct acl_table *table)
 {
     void *copy = NULL;
-    enum err err = scratch_copy(scratch, acl, sizeof(*acl), &copy);
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(scratch_copy(scratch, acl, sizeof(*acl), &copy));
     return RB_INSERT(acl_table, table, (struct numbered_acl *)copy) == NULL ? ERR_OK
                                                                             : ERR_MALFORMED;
 }
@@ -96,21 +91,18 @@ static enum err add_acl(struct scratch *scratch, const struct numbered_acl *acl,
 static enum err take_acls(struct jute_in *in, struct scratch *scratch, struct acl_table *table)
 {
     struct numbered_acl acl = {.number = FILES_OPEN_ACL};
-    struct buffer open = {0};
-    enum err err = store_acl(acl_append(&open, &acl_open), &open, scratch, &acl.acl);
+    AUTO(buffer_done) struct buffer open = {0};
 
-    if (err == ERR_OK) {
-        err = add_acl(scratch, &acl, table);
-    }
-    for (size_t left = jute_count(in, ACLS_LEAST); left > 0 && err == ERR_OK; left--) {
+    TRY(acl_append(&open, &acl_open));
+    TRY(store_acl(&open, scratch, &acl.acl));
+    TRY(add_acl(scratch, &acl, table));
+    for (size_t left = jute_count(in, ACLS_LEAST); left > 0; left--) {
         acl.number = jute_long(in);
-        err = files_take_acl(in, scratch, &acl.acl);
-        if (err == ERR_OK) {
-            err = add_acl(scratch, &acl, table);
-        }
+        TRY(files_take_acl(in, scratch, &acl.acl));
+        TRY(add_acl(scratch, &acl, table));
         scratch_use(scratch);
     }
-    return in->bad ? ERR_MALFORMED : err;
+    return in->bad ? ERR_MALFORMED : ERR_OK;
 }
 
 static uint64_t newest(uint64_t zxid, const struct image_stat *stat)
@@ -180,21 +172,21 @@ enum err files_take_snapshot(const uint8_t *bytes, size_t len, struct image *ima
 {
     struct jute_in in = jute_in(bytes, len);
     struct acl_table acls = RB_INITIALIZER(&acls);
-    enum err err = files_take_header(&in, "ZKSN") ? ERR_OK : ERR_MALFORMED;
 
-    for (size_t left = jute_count(&in, SESSION_BYTES); left > 0 && err == ERR_OK; left--) {
+    if (!files_take_header(&in, "ZKSN")) {
+        return ERR_MALFORMED;
+    }
+    for (size_t left = jute_count(&in, SESSION_BYTES); left > 0; left--) {
         uint64_t id = (uint64_t)jute_long(&in);
-        err = image_add_session(image, id, jute_int(&in));
+        TRY(image_add_session(image, id, jute_int(&in)));
     }
-    if (err == ERR_OK) {
-        err = take_acls(&in, &image->scratch, &acls);
-    }
+    TRY(take_acls(&in, &image->scratch, &acls));
     struct jute_bytes path = jute_bytes(&in);
-    while (err == ERR_OK && !in.bad && !(path.len == 1 && path.data[0] == '/')) {
-        err = take_node(&in, &acls, &path, image);
+    while (!in.bad && !(path.len == 1 && path.data[0] == '/')) {
+        TRY(take_node(&in, &acls, &path, image));
         path = jute_bytes(&in);
     }
-    return err == ERR_OK && !is_whole(&in, bytes, &image->scratch) ? ERR_MALFORMED : err;
+    return is_whole(&in, bytes, &image->scratch) ? ERR_OK : ERR_MALFORMED;
 }
 
 /* ZooKeeperServer.generatePasswd takes the first bytes that java.util.Random gives for the id and a constant. */

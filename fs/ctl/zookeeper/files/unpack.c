@@ -30,33 +30,30 @@ struct sink {
 /* Reserves `len` more bytes of output. Fails with ERR_NO_SPACE, ERR_IO or ERR_MEMORY. */
 static enum err sink_reserve(struct sink *sink, size_t len, uint8_t **out)
 {
-    void *more = NULL;
-    enum err err = ERR_OK;
-
-    while (err == ERR_OK && sink->room - sink->len < len) {
-        err = scratch_take(sink->scratch, READ_BYTES, &more);
-        if (err == ERR_OK) {
-            sink->begin = sink->begin != NULL ? sink->begin : more;
-            sink->room += READ_BYTES;
+    while (sink->room - sink->len < len) {
+        void *more = NULL;
+        TRY(scratch_take(sink->scratch, READ_BYTES, &more));
+        if (sink->begin == NULL) {
+            sink->begin = more;
         }
+        sink->room += READ_BYTES;
     }
-    *out = err == ERR_OK ? sink->begin + sink->len : NULL;
+    *out = sink->begin + sink->len;
     scratch_use(sink->scratch);
-    return err;
+    return ERR_OK;
 }
 
 static enum err read_gzip(gzFile file, struct sink *sink)
 {
-    int count = 1;
-    enum err err = ERR_OK;
-
-    while (err == ERR_OK && count > 0) {
+    for (;;) {
         uint8_t *room = NULL;
-        err = sink_reserve(sink, READ_BYTES, &room);
-        count = err == ERR_OK ? gzread(file, room, READ_BYTES) : 0;
-        sink->len += count > 0 ? (size_t)count : 0;
+        TRY(sink_reserve(sink, READ_BYTES, &room));
+        int count = gzread(file, room, READ_BYTES);
+        if (count <= 0) {
+            return count < 0 ? ERR_MALFORMED : ERR_OK;
+        }
+        sink->len += (size_t)count;
     }
-    return count < 0 ? ERR_MALFORMED : err;
 }
 
 /* ---- snappy ---- */
@@ -77,12 +74,12 @@ static enum err unpack_block(const struct buffer *packed, struct sink *sink)
         len > BLOCK_BYTES_MAX) {
         return ERR_MALFORMED;
     }
-    enum err err = sink_reserve(sink, len, &room);
-    if (err == ERR_OK && snappy_uncompress(bytes, packed->len, (char *)room, &len) != SNAPPY_OK) {
+    TRY(sink_reserve(sink, len, &room));
+    if (snappy_uncompress(bytes, packed->len, (char *)room, &len) != SNAPPY_OK) {
         return ERR_MALFORMED;
     }
-    sink->len += err == ERR_OK ? len : 0;
-    return err;
+    sink->len += len;
+    return ERR_OK;
 }
 
 /* Consumes a snappy header and returns true, or rewinds the file and returns false. */
@@ -101,25 +98,19 @@ static bool is_snappy(gzFile file)
 /* Reads the blocks after the header. */
 static enum err read_snappy(gzFile file, struct sink *sink)
 {
-    struct buffer packed = {.max = BLOCK_BYTES_MAX};
+    AUTO(buffer_done) struct buffer packed = {0};
     uint8_t number[4];
-    enum err err = ERR_OK;
 
-    while (err == ERR_OK && read_exactly(file, number, sizeof(number))) {
+    while (read_exactly(file, number, sizeof(number))) {
         size_t len = get_be32(number);
         buffer_clear(&packed);
-        if (len > BLOCK_BYTES_MAX) {
-            err = ERR_MALFORMED;
-        } else if (buffer_reserve(&packed, len) == NULL) {
-            err = ERR_MEMORY;
-        } else {
-            packed.len = len;
-            err =
-                read_exactly(file, packed.data, len) ? unpack_block(&packed, sink) : ERR_MALFORMED;
+        if (len > BLOCK_BYTES_MAX || !read_exactly(file, buffer_reserve(&packed, len), len)) {
+            return ERR_MALFORMED;
         }
+        packed.len = len;
+        TRY(unpack_block(&packed, sink));
     }
-    buffer_done(&packed);
-    return err;
+    return ERR_OK;
 }
 
 enum err files_unpack(const char *path, struct scratch *scratch, struct jute_bytes *out)

@@ -90,24 +90,16 @@ static void forget_acls(struct files_writer *writer)
     }
 }
 
-static enum err add_acl(struct files_writer *writer, const struct buffer *list, int64_t number)
+static void add_acl(struct files_writer *writer, const struct buffer *list, int64_t number)
 {
-    struct known_acl *acl = calloc(1, sizeof(*acl) + list->len);
+    struct known_acl *acl = xcalloc(1, sizeof(*acl) + list->len);
 
-    if (acl == NULL) {
-        return ERR_MEMORY;
-    }
     if (HASH_COUNT(writer->known) >= ACLS_KNOWN) {
         forget_acls(writer);
     }
     acl->number = number;
     memcpy(acl->acl, list->data, list->len);
     HASH_ADD_KEYPTR(hh, writer->known, acl->acl, list->len, acl);
-    if (acl->hh.tbl == NULL) {
-        free(acl);
-        return ERR_MEMORY;
-    }
-    return ERR_OK;
 }
 
 static enum err number_of_acl(struct files_writer *writer, const struct buffer *list, int64_t *out)
@@ -126,8 +118,9 @@ static enum err number_of_acl(struct files_writer *writer, const struct buffer *
     *out = ++writer->acl_count;
     jute_put_long(&writer->out, *out);
     put_acl(&writer->out, list);
-    enum err err = put(writer, writer->acls);
-    return err == ERR_OK ? add_acl(writer, list, *out) : err;
+    TRY(put(writer, writer->acls));
+    add_acl(writer, list, *out);
+    return ERR_OK;
 }
 
 /* ---- nodes ---- */
@@ -138,11 +131,8 @@ enum err files_write_node(struct files_writer *writer, const char *path,
 {
     struct jute_out *out = &writer->out;
     int64_t number = FILES_OPEN_ACL;
-    enum err err = number_of_acl(writer, acl, &number);
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(number_of_acl(writer, acl, &number));
     jute_put_bytes(out, path, strlen(path));
     if (data->is_null) {
         jute_put_null(out);
@@ -189,19 +179,18 @@ static enum err put_summed(struct files_writer *writer, FILE *to, uLong *sum)
 
 static enum err copy_file(struct files_writer *writer, FILE *from, FILE *to, uLong *sum)
 {
-    enum err err = fseek(from, 0, SEEK_SET) == 0 ? ERR_OK : err_from_errno(errno);
-    size_t count = 1;
-
-    while (err == ERR_OK && count > 0) {
-        uint8_t *room = buffer_reserve(&writer->record, COPY_BYTES);
-        if (room == NULL) {
-            return ERR_MEMORY;
-        }
-        count = fread(room, 1, COPY_BYTES, from);
-        writer->record.len = count;
-        err = ferror(from) != 0 ? ERR_IO : put_summed(writer, to, sum);
+    if (fseek(from, 0, SEEK_SET) != 0) {
+        return err_from_errno(errno);
     }
-    return err;
+    for (size_t count = 1; count > 0;) {
+        count = fread(buffer_reserve(&writer->record, COPY_BYTES), 1, COPY_BYTES, from);
+        writer->record.len = count;
+        if (ferror(from) != 0) {
+            return ERR_IO;
+        }
+        TRY(put_summed(writer, to, sum));
+    }
+    return ERR_OK;
 }
 
 static enum err put_snapshot(struct files_writer *writer, FILE *to)
@@ -219,20 +208,14 @@ static enum err put_snapshot(struct files_writer *writer, FILE *to)
         jute_put_int(out, session->timeout_ms);
     }
     jute_put_int(out, writer->acl_count);
-    enum err err = put_summed(writer, to, &sum);
-    if (err == ERR_OK) {
-        err = copy_file(writer, writer->acls, to, &sum);
-    }
-    if (err == ERR_OK) {
-        err = copy_file(writer, writer->nodes, to, &sum);
-    }
+    TRY(put_summed(writer, to, &sum));
+    TRY(copy_file(writer, writer->acls, to, &sum));
+    TRY(copy_file(writer, writer->nodes, to, &sum));
     jute_put_bytes(out, "/", 1);
-    if (err == ERR_OK) {
-        err = put_summed(writer, to, &sum);
-    }
+    TRY(put_summed(writer, to, &sum));
     jute_put_long(out, (int64_t)sum);
     jute_put_bytes(out, "/", 1);
-    return err == ERR_OK ? put(writer, to) : err;
+    return put(writer, to);
 }
 
 static enum err write_file(struct files_writer *writer, const char *path)
@@ -261,13 +244,9 @@ static FILE *open_temporary(const struct files_writer *writer)
 
 enum err files_write_begin(const char *dir, struct files_writer **out, struct buffer *error)
 {
-    struct files_writer *writer = calloc(1, sizeof(*writer));
-    enum err err = ERR_OK;
+    struct files_writer *writer = xcalloc(1, sizeof(*writer));
 
     *out = NULL;
-    if (writer == NULL) {
-        return ERR_MEMORY;
-    }
     if (snprintf(writer->dir, PATH_MAX, "%s", dir) >= PATH_MAX) {
         free(writer);
         return ERR_NAME_TOO_LONG;
@@ -278,19 +257,18 @@ enum err files_write_begin(const char *dir, struct files_writer **out, struct bu
     if (mkdir(writer->version, 0700) != 0) {
         /* Refuse an existing directory. The directory might contain an old log, and ZooKeeper would apply that log to the new
          * tree. */
-        err = errno == EEXIST ? ERR_NOT_EMPTY : err_from_errno(errno);
-        (void)buffer_printf(error, "%s: %s", writer->version,
-                            errno == EEXIST
-                                ? "the directory already exists; export into a new directory"
-                                : strerror(errno));
+        enum err err = errno == EEXIST ? ERR_NOT_EMPTY : err_from_errno(errno);
+        buffer_printf(error, "%s: %s", writer->version,
+                      errno == EEXIST ? "the directory already exists; export into a new directory"
+                                      : strerror(errno));
         free(writer);
         return err;
     }
     writer->acls = open_temporary(writer);
     writer->nodes = open_temporary(writer);
     if (writer->acls == NULL || writer->nodes == NULL) {
-        err = err_from_errno(errno);
-        (void)buffer_printf(error, "%s: %s", writer->version, strerror(errno));
+        enum err err = err_from_errno(errno);
+        buffer_printf(error, "%s: %s", writer->version, strerror(errno));
         files_write_drop(writer);
         return err;
     }
@@ -333,7 +311,7 @@ enum err files_write_end(struct files_writer *writer, uint64_t zxid, struct imag
         err = err_from_errno(errno);
     }
     if (err != ERR_OK) {
-        (void)buffer_printf(error, "%s: %s", path, err_text(err));
+        buffer_printf(error, "%s: %s", path, err_text(err));
         (void)unlink(part);
         files_write_drop(writer);
     } else {
