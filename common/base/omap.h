@@ -63,6 +63,14 @@ static inline int omap_compare(const void *a, size_t a_len, const void *b, size_
 struct omap *omap_new(void);
 void omap_free(struct omap *map);
 
+/* For a variable with a map that omap_free releases. */
+#define AUTO_OMAP __attribute__((cleanup(omap_free_variable)))
+
+static inline void omap_free_variable(struct omap *const *map)
+{
+    omap_free(*map);
+}
+
 /* Copies the key and the value. A NULL value stores a tombstone. */
 enum err omap_put(struct omap *map, const void *key, size_t key_len, const void *value,
                   size_t value_len);

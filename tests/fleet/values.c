@@ -85,7 +85,7 @@ void values_forecast(struct job *job)
             }
             parse(job->bases[path], &before);
             parse(job->versions[path], &after);
-            CHECK(fleet_add_lines(fleet, &group, "", &before, &after) == ERR_OK);
+            fleet_add_lines(fleet, &group, "", &before, &after);
             values_done(&before);
             values_done(&after);
         }

@@ -37,11 +37,8 @@ static bool is_concerned(const struct survey *survey, ProtobufCBinaryData watche
 static enum err read_both(struct survey *survey, unsigned flags)
 {
     struct ctl *ctl = survey->deploy->ctl;
-    enum err err = rollout_read_at(ctl, survey->top, 0, flags, &survey->all);
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(rollout_read_at(ctl, survey->top, 0, flags, &survey->all));
     return rollout_read_at(ctl, survey->top, 0, flags | ROLLOUT_WITHOUT_BYSTANDERS,
                            &survey->counted);
 }
@@ -88,14 +85,16 @@ static enum err await_answers(struct survey *survey)
     struct ctl *ctl = survey->deploy->ctl;
     uint64_t until_ms =
         clock_monotonic_ms() + MIN(survey->deploy->options->policy.wait_ms, WAIT_MS_MAX);
-    enum err err = read_highest(survey);
 
-    while (err == ERR_OK && has_bystanders(survey, count_pending) &&
-           clock_monotonic_ms() < until_ms) {
+    TRY(read_highest(survey));
+    while (has_bystanders(survey, count_pending) && clock_monotonic_ms() < until_ms) {
         rollout_pause(ctl, &survey->all);
-        err = ctl->interrupted ? ERR_CANCELED : read_both(survey, /* flags */ 0);
+        if (ctl->interrupted) {
+            return ERR_CANCELED;
+        }
+        TRY(read_both(survey, /* flags */ 0));
     }
-    return err;
+    return ERR_OK;
 }
 
 static bool is_waiting(const Wire__HostReport *report)
@@ -159,18 +158,21 @@ static void print_all(const struct survey *survey)
     json_decref(list);
 }
 
+static enum err print_if_any(struct survey *survey)
+{
+    TRY(await_answers(survey));
+    if (has_bystanders(survey, count_pending) || has_bystanders(survey, count_failed)) {
+        TRY(read_both(survey, ROLLOUT_ALL_REPORTS));
+        print_all(survey);
+    }
+    return ERR_OK;
+}
+
 void deploy_print_bystanders(const struct deploy *deploy)
 {
     struct survey survey = {.deploy = deploy};
-    enum err err = await_answers(&survey);
+    enum err err = print_if_any(&survey);
 
-    if (err == ERR_OK &&
-        (has_bystanders(&survey, count_pending) || has_bystanders(&survey, count_failed))) {
-        err = read_both(&survey, ROLLOUT_ALL_REPORTS);
-        if (err == ERR_OK) {
-            print_all(&survey);
-        }
-    }
     if (err != ERR_OK) {
         message_warn("cannot tell whether agents that do not count have this version: %s; see "
                      "'quorumctl rollout status'",

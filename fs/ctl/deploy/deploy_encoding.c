@@ -22,14 +22,12 @@ static bool has_values(const struct subtree_node *node)
 static bool has_zero_byte(const struct plan *plan, struct subtree *subtree,
                           const struct subtree_node *node)
 {
-    struct buffer data = {0};
+    AUTO(buffer_done) struct buffer data = {0};
     enum err err = subtree == plan->wanted && plan->local != NULL
                        ? local_tree_data(plan->local, node, &data)
                        : subtree_data(subtree, node, &data);
-    bool has_zero = err == ERR_OK && data.len != 0 && memchr(data.data, 0, data.len) != NULL;
 
-    buffer_done(&data);
-    return has_zero;
+    return err == ERR_OK && data.len != 0 && memchr(data.data, 0, data.len) != NULL;
 }
 
 static bool refuse(const struct deploy *deploy, const struct subtree_node *node)

@@ -59,14 +59,9 @@ enum err deploy_check_rotation(struct deploy *deploy, uint64_t pin_zxid, bool ha
         rollout_oldest_zxid(deploy->ctl, deploy_path(deploy)) > pin_zxid) {
         return ERR_OK;
     }
-    struct omap *undone = omap_new();
-    enum err err =
-        undone != NULL ? deploy_find_undone(deploy, pin_zxid, has_batches, undone) : ERR_MEMORY;
-    if (err == ERR_OK) {
-        err = check_paths(deploy, undone);
-    }
-    omap_free(undone);
-    return err;
+    AUTO_OMAP struct omap *undone = omap_new();
+    TRY(deploy_find_undone(deploy, pin_zxid, has_batches, undone));
+    return check_paths(deploy, undone);
 }
 
 enum err deploy_check_left_rotation(struct deploy *deploy)

@@ -56,14 +56,13 @@ bool sources_is_source(const char *path, const char *dir);
 /* True if others cannot read the file, by its own mode or by that of a directory in the subtree. */
 bool sources_is_private(const struct subtree *subtree, const struct subtree_node *node);
 
-/* Fails with ERR_MEMORY. Call sources_done in any case. */
-enum err sources_read(struct sources *sources);
+void sources_read(struct sources *sources);
 void sources_done(struct sources *sources);
 
 /* Selects the host in both versions. A used name without a value gets a text that says so. */
 void sources_select(struct sources *sources, const struct value_host *host);
 
 /* Sets `out` to the file that the selected host gets, and *out_mode to its mode, or to 0 if there is none. Fails with
- * ERR_CONFIG or ERR_MEMORY. */
+ * ERR_CONFIG. */
 enum err sources_render(struct sources *sources, const struct source_pair *pair,
                         enum sources_side side, struct buffer *out, uint32_t *out_mode);

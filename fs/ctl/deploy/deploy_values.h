@@ -7,9 +7,8 @@
 
 #include "fs/ctl/deploy/deploy_context.h"
 
-/* Warns of the hosts that cannot render the new version, and sets fleet.lines if the deploy has stages. Fails with
- * ERR_MEMORY, and prints no error. */
-enum err deploy_forecast_values(struct deploy *deploy, const struct plan *plan);
+/* Warns of the hosts that cannot render the new version, and sets fleet.lines if the deploy has stages. */
+void deploy_forecast_values(struct deploy *deploy, const struct plan *plan);
 
 /* For a dry run: counts the hosts whose files change. */
 void deploy_print_changed_hosts(const struct deploy *deploy, const struct plan *plan);

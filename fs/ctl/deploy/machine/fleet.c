@@ -167,76 +167,68 @@ static struct memory *memory_at(const struct fleet *fleet, size_t index)
 }
 
 /* Sets look->key. The rank stands for a hidden name. */
-static enum err make_key(struct look *look, const Wire__HostReport *report, enum known_by by)
+static void make_key(struct look *look, const Wire__HostReport *report, enum known_by by)
 {
     const uint64_t numbers[] = {by, by == BY_SESSION ? report->session : report->rank};
     struct buffer *key = &look->key;
 
     buffer_clear(key);
-    enum err err = buffer_append(key, numbers, sizeof numbers);
-    if (err == ERR_OK && by == BY_PATH_AND_NAME) {
-        err = buffer_append(key, report->path.data, report->path.len);
+    buffer_append(key, numbers, sizeof numbers);
+    if (by == BY_PATH_AND_NAME) {
+        buffer_append(key, report->path.data, report->path.len);
     }
-    if (err == ERR_OK && numbers[1] == 0) {
-        err = buffer_append_u8(key, '\0');
-        return err == ERR_OK ? buffer_append(key, report->host.data, report->host.len) : err;
+    if (numbers[1] == 0) {
+        buffer_append_u8(key, '\0');
+        buffer_append(key, report->host.data, report->host.len);
     }
-    return err;
 }
 
-/* Sets *out to the index of the best memory, or to SIZE_MAX. Sets *out_is_own if the best way has found it. */
-static enum err find_memory(struct look *look, const Wire__HostReport *report, enum known_by best,
-                            size_t *out, bool *out_is_own)
+/* Returns the index of the best memory, or SIZE_MAX. Sets *out_is_own if the best way has found it. */
+static size_t find_memory(struct look *look, const Wire__HostReport *report, enum known_by best,
+                          bool *out_is_own)
 {
-    *out = SIZE_MAX;
+    size_t index = SIZE_MAX;
+
     *out_is_own = false;
     for (enum known_by by = best; by <= BY_NAME; by++) {
-        enum err err = make_key(look, report, by);
-        if (err != ERR_OK) {
-            return err;
-        }
+        make_key(look, report, by);
         const struct omap_entry *entry =
             omap_get(look->fleet->memory_index, look->key.data, look->key.len);
         if (entry != NULL) {
-            memcpy(out, entry->value, sizeof *out);
+            memcpy(&index, entry->value, sizeof index);
             *out_is_own = by == best;
             break;
         }
     }
-    return ERR_OK;
+    return index;
 }
 
 /* Finds or adds the memory of a host. A new one continues that of a namesake, unless all hosts are new. */
-static enum err recall(struct look *look, const Wire__HostReport *report, struct memory **out)
+static struct memory *recall(struct look *look, const Wire__HostReport *report)
 {
     struct fleet *fleet = look->fleet;
     enum known_by best = report->session != 0 ? BY_SESSION : BY_PATH_AND_NAME;
     struct memory memory = {.asked_ms = 0};
-    size_t index = 0;
     bool is_own = false;
-    enum err err = find_memory(look, report, best, &index, &is_own);
+    size_t index = find_memory(look, report, best, &is_own);
 
-    if (err != ERR_OK || is_own) {
-        *out = is_own ? memory_at(fleet, index) : NULL;
-        return err;
+    if (is_own) {
+        return memory_at(fleet, index);
     }
     if (index != SIZE_MAX && !look->is_before) {
         memory = *memory_at(fleet, index);
     }
     index = fleet->memories.count;
-    err = ARRAY_APPEND(&fleet->memories, memory);
-    for (enum known_by by = best; err == ERR_OK && by <= BY_NAME; by++) {
-        err = make_key(look, report, by);
+    ARRAY_APPEND(&fleet->memories, memory);
+    for (enum known_by by = best; by <= BY_NAME; by++) {
+        make_key(look, report, by);
         /* Of several namesakes, one that is present has the say. */
-        if (err == ERR_OK &&
-            (!fleet_is_away(report) ||
-             omap_get(fleet->memory_index, look->key.data, look->key.len) == NULL)) {
-            err =
-                omap_put(fleet->memory_index, look->key.data, look->key.len, &index, sizeof index);
+        if (!fleet_is_away(report) ||
+            omap_get(fleet->memory_index, look->key.data, look->key.len) == NULL) {
+            omap_put(fleet->memory_index, look->key.data, look->key.len, &index, sizeof index);
         }
     }
-    *out = err == ERR_OK ? memory_at(fleet, index) : NULL;
-    return err;
+    return memory_at(fleet, index);
 }
 
 /* ---- one host ---- */
@@ -523,7 +515,7 @@ static void excuse_outage(struct fleet_host *hosts, size_t count)
 }
 
 /* Looks at the `count` hosts of one row. The row tells only how many of them are rollback services. */
-static enum err look_at_row(struct look *look, struct fleet_host *hosts, size_t count)
+static void look_at_row(struct look *look, struct fleet_host *hosts, size_t count)
 {
     const Wire__Rollout *row = look->fleet->table->rows[hosts[0].row];
     uint64_t suspects = 0;
@@ -532,11 +524,7 @@ static enum err look_at_row(struct look *look, struct fleet_host *hosts, size_t 
         suspects += might_roll_back(hosts[i].report);
     }
     for (size_t i = 0; i < count; i++) {
-        struct memory *memory = NULL;
-        enum err err = recall(look, hosts[i].report, &memory);
-        if (memory == NULL) {
-            return err;
-        }
+        struct memory *memory = recall(look, hosts[i].report);
         memory->is_rollback_service =
             memory->is_rollback_service ||
             (suspects == row->rollback_services && might_roll_back(hosts[i].report));
@@ -545,27 +533,22 @@ static enum err look_at_row(struct look *look, struct fleet_host *hosts, size_t 
     if (look->fleet->goes_back) {
         excuse_outage(hosts, count);
     }
-    enum err err = PLANT(REPLACED_HOSTS_COUNT, ERR_OK, fleet_ignore_replaced(hosts, count));
+    fleet_ignore_replaced(hosts, PLANT(REPLACED_HOSTS_COUNT, 0, count));
     for (size_t i = 0; i < count; i++) {
         look->fleet->counts[hosts[i].standing]++;
     }
-    return err;
 }
 
 static enum err look_at_table(struct look *look, const struct rollout_table *table)
 {
     struct fleet *fleet = look->fleet;
-    enum err err = ERR_OK;
 
     free(fleet->hosts);
-    fleet->hosts = calloc(table->report_count + 1, sizeof *fleet->hosts);
+    fleet->hosts = xcalloc(table->report_count + 1, sizeof *fleet->hosts);
     fleet->host_count = 0;
     fleet->table = table;
     memset(fleet->counts, 0, sizeof fleet->counts);
-    if (fleet->hosts == NULL) {
-        return ERR_MEMORY;
-    }
-    for (size_t row = 0; err == ERR_OK && row < table->row_count; row++) {
+    for (size_t row = 0; row < table->row_count; row++) {
         size_t first = fleet->host_count;
         for (size_t i = first; i < table->report_count &&
                                ctl_is_equal(table->reports[i]->path, table->rows[row]->path);
@@ -574,12 +557,12 @@ static enum err look_at_table(struct look *look, const struct rollout_table *tab
                 (struct fleet_host){.report = table->reports[i], .row = row};
         }
         if (fleet->host_count != first) {
-            err = look_at_row(look, fleet->hosts + first, fleet->host_count - first);
+            look_at_row(look, fleet->hosts + first, fleet->host_count - first);
         }
     }
     buffer_done(&look->key);
     /* A report without a row would hide all reports after it. */
-    return err == ERR_OK && fleet->host_count != table->report_count ? ERR_MALFORMED : err;
+    return fleet->host_count == table->report_count ? ERR_OK : ERR_MALFORMED;
 }
 
 enum err fleet_survey(struct fleet *fleet, const struct rollout_table *table)
@@ -590,9 +573,6 @@ enum err fleet_survey(struct fleet *fleet, const struct rollout_table *table)
     omap_free(fleet->memory_index);
     fleet->memories.count = 0;
     fleet->memory_index = omap_new();
-    if (fleet->memory_index == NULL) {
-        return ERR_MEMORY;
-    }
     return look_at_table(&(struct look){.fleet = fleet, .is_before = true}, table);
 }
 

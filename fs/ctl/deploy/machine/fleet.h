@@ -143,10 +143,10 @@ struct fleet {
 
 /* ---- fleet.c ---- */
 
-/* Forgets all hosts and any earlier change, and notes how each host is before the change. The table must have all reports. Fails with ERR_MEMORY. */
+/* Forgets all hosts and any earlier change, and notes how each host is before the change. The table must have all reports. Fails with ERR_MALFORMED. */
 enum err fleet_survey(struct fleet *fleet, const struct rollout_table *table);
 
-/* Finds the standing of each host. Call fleet_survey first. Fails with ERR_MEMORY. */
+/* Finds the standing of each host. Call fleet_survey first. Fails with ERR_MALFORMED. */
 enum err fleet_look(struct fleet *fleet, const struct rollout_table *table, uint64_t now_ms);
 
 /* Starts the wait and the bake of each host again. Without a limit, a slow host stays slow. */
@@ -198,14 +198,14 @@ bool fleet_is_changed(const struct fleet *fleet, const Wire__Rollout *row);
 bool fleet_is_concerned(const struct fleet *fleet, const Wire__Rollout *row);
 
 /* Each new host of the group replaces one absent host that had its key and has shut down cleanly. Gives the replaced
- * hosts STANDING_IGNORED. Fails with ERR_MEMORY. */
-enum err fleet_ignore_replaced(struct fleet_host *hosts, size_t count);
+ * hosts STANDING_IGNORED. */
+void fleet_ignore_replaced(struct fleet_host *hosts, size_t count);
 
 /* ---- fleet_stage.c ---- */
 
 /* Widens fleet->reach to a share of the present hosts, and by at least one, as far as the batch has room. The new hosts
- * become STANDING_PENDING. Fails with ERR_MEMORY. */
-enum err fleet_widen(struct fleet *fleet, struct share share);
+ * become STANDING_PENDING. */
+void fleet_widen(struct fleet *fleet, struct share share);
 
 /* Likewise adds a host that was healthy for each changed path that lacks one. */
 void fleet_cover_paths(struct fleet *fleet);
@@ -257,13 +257,13 @@ struct value_host fleet_value_host(const struct fleet_host *host,
                                    char name[static HOST_NAME_BYTES_MAX + 1]);
 
 /* After fleet_survey: adds the lines that change values of this group's hosts. `dir` is the group's path below that of the
- * deploy: empty, or with a slash at its end. Fails with ERR_MEMORY. */
-enum err fleet_add_lines(struct fleet *fleet, const struct fleet_group *group, const char *dir,
-                         struct values *before, struct values *after);
+ * deploy: empty, or with a slash at its end. */
+void fleet_add_lines(struct fleet *fleet, const struct fleet_group *group, const char *dir,
+                     struct values *before, struct values *after);
 void fleet_forget_lines(struct fleet *fleet);
 
-/* Widens fleet->reach until it has the best host of each line, and adds to fleet->additions. Fails with ERR_MEMORY. */
-enum err fleet_cover_lines(struct fleet *fleet);
+/* Widens fleet->reach until it has the best host of each line, and adds to fleet->additions. */
+void fleet_cover_lines(struct fleet *fleet);
 
 /* Takes a verdict on the first stage, and makes it STAGE_UNPROVEN if it passes although no host has proven a line. Returns
  * that line, or NULL. */

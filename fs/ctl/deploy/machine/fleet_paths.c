@@ -90,15 +90,12 @@ static size_t list_turnover(struct fleet_host *hosts, size_t count, struct turno
     return len;
 }
 
-enum err fleet_ignore_replaced(struct fleet_host *hosts, size_t count)
+void fleet_ignore_replaced(struct fleet_host *hosts, size_t count)
 {
-    struct turnover *list = reallocarray(NULL, 2 * count + 1, sizeof *list);
+    AUTO_FREE struct turnover *list = xcalloc(2 * count, sizeof *list);
+    size_t len = list_turnover(hosts, count, list);
     size_t newcomers = 0;
 
-    if (list == NULL) {
-        return ERR_MEMORY;
-    }
-    size_t len = list_turnover(hosts, count, list);
     qsort(list, len, sizeof *list, by_key_newest_first);
     for (size_t i = 0; i < len; i++) {
         if (i != 0 && list[i].key != list[i - 1].key) {
@@ -111,6 +108,4 @@ enum err fleet_ignore_replaced(struct fleet_host *hosts, size_t count)
             list[i].leaver->standing = STANDING_IGNORED;
         }
     }
-    free(list);
-    return ERR_OK;
 }

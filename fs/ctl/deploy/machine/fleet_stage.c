@@ -33,15 +33,13 @@ static void admit(struct fleet *fleet, uint64_t low, uint64_t high)
     }
 }
 
-enum err fleet_widen(struct fleet *fleet, struct share share)
+void fleet_widen(struct fleet *fleet, struct share share)
 {
-    struct fleet_host **outside = calloc(fleet->host_count + 1, sizeof(struct fleet_host *));
+    AUTO_FREE struct fleet_host **outside =
+        xcalloc(fleet->host_count + 1, sizeof(struct fleet_host *));
     uint64_t inside = 0;
     size_t count = 0;
 
-    if (outside == NULL) {
-        return ERR_MEMORY;
-    }
     for (size_t i = 0; i < fleet->host_count; i++) {
         inside += is_present_inside(&fleet->hosts[i]);
         if (fleet->hosts[i].standing == STANDING_OUTSIDE) {
@@ -57,9 +55,7 @@ enum err fleet_widen(struct fleet *fleet, struct share share)
         }
         fleet->reach.rank = outside[i]->report->rank;
     }
-    free((void *)outside);
     admit(fleet, 0, fleet->reach.rank);
-    return ERR_OK;
 }
 
 /* Returns the host that is to try a path for which the stage has no good one, or NULL. To raise the rank until it includes

@@ -35,26 +35,19 @@ struct value_host fleet_value_host(const struct fleet_host *host,
 }
 
 /* Takes the array of reaches over. */
-static enum err add_line(struct fleet *fleet, const struct fleet_group *group, const char *dir,
-                         struct changed_line *change)
+static void add_line(struct fleet *fleet, const struct fleet_group *group, const char *dir,
+                     struct changed_line *change)
 {
-    struct fleet_line line = {.name = strdup(change->name),
+    struct fleet_line line = {.name = xstrdup(change->name),
                               .change = *change,
                               .first_number = group->hosts[0].number,
                               .span = group->count};
     const char *file = change->origin == VALUES_OF_SECRETS ? SECRETS_NAME : VALUES_NAME;
 
     line.change.name = NULL;
-    if (asprintf(&line.file, "%s%s", dir, file) < 0) {
-        line.file = NULL;
-    }
-    if (line.name == NULL || line.file == NULL || ARRAY_APPEND(&fleet->lines, line) != ERR_OK) {
-        free(line.name);
-        free(line.file);
-        return ERR_MEMORY;
-    }
+    line.file = xprintf("%s%s", dir, file);
+    ARRAY_APPEND(&fleet->lines, line);
     change->reaches = NULL;
-    return ERR_OK;
 }
 
 /* The host that is added for a section often gets the changed defaults too, so the narrow lines come first. */
@@ -69,28 +62,24 @@ static int narrowest_first(const void *a, const void *b)
     return left->number - right->number;
 }
 
-enum err fleet_add_lines(struct fleet *fleet, const struct fleet_group *group, const char *dir,
-                         struct values *before, struct values *after)
+void fleet_add_lines(struct fleet *fleet, const struct fleet_group *group, const char *dir,
+                     struct values *before, struct values *after)
 {
-    struct value_host *hosts = xcalloc(group->count, sizeof *hosts);
+    AUTO_FREE struct value_host *hosts = xcalloc(group->count, sizeof *hosts);
     char(*names)[HOST_NAME_BYTES_MAX + 1] = xcalloc(group->count, sizeof *names);
-    struct changed_lines changes = {0};
-    enum err err = ERR_OK;
+    AUTO(changed_lines_done) struct changed_lines changes = {0};
 
     for (size_t i = 0; i < group->count; i++) {
         hosts[i] = fleet_value_host(&group->hosts[i], names[i]);
     }
     value_change_find(before, after, hosts, group->count, &changes);
-    for (size_t i = 0; err == ERR_OK && i < changes.count; i++) {
-        err = add_line(fleet, group, dir, &changes.items[i]);
+    for (size_t i = 0; i < changes.count; i++) {
+        add_line(fleet, group, dir, &changes.items[i]);
     }
     if (fleet->lines.count > 1) {
         qsort(fleet->lines.items, fleet->lines.count, sizeof *fleet->lines.items, narrowest_first);
     }
-    changed_lines_done(&changes);
-    free(hosts);
     free(names);
-    return err;
 }
 
 void fleet_forget_lines(struct fleet *fleet)
@@ -148,21 +137,17 @@ static const struct fleet_host *find_better_host(const struct fleet *fleet,
     return best_worth > inside_worth ? best : NULL;
 }
 
-enum err fleet_cover_lines(struct fleet *fleet)
+void fleet_cover_lines(struct fleet *fleet)
 {
-    enum err err = ERR_OK;
-
-    for (size_t i = 0; err == ERR_OK && i < PLANT(CANARY_PASSES_ANY_VALUE, 0, fleet->lines.count);
-         i++) {
+    for (size_t i = 0; i < PLANT(CANARY_PASSES_ANY_VALUE, 0, fleet->lines.count); i++) {
         const struct fleet_line *line = &fleet->lines.items[i];
         const struct fleet_host *host = find_better_host(fleet, line);
         if (host != NULL && fleet->batches.room != 0) {
             const struct fleet_addition addition = {
                 .line = line, .host = fleet_admit_host(fleet, host) ? host : NULL};
-            err = ARRAY_APPEND(&fleet->additions, addition);
+            ARRAY_APPEND(&fleet->additions, addition);
         }
     }
-    return err;
 }
 
 /* The evidence of the stage's hosts on one line. A host that surely has the value outweighs one that may have it. */

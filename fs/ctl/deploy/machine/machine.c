@@ -139,7 +139,7 @@ static bool awaits_step(struct machine *machine)
         return true;
     }
     tell(machine, NEWS_STEP_OVERDUE);
-    (void)rollback_steps_give_up(&machine->steps, &machine->fleet);
+    rollback_steps_give_up(&machine->steps, &machine->fleet);
     return false;
 }
 
@@ -149,9 +149,8 @@ static enum machine_state step_back(struct machine *machine)
     struct rollback_steps *steps = &machine->steps;
 
     for (; steps->stage != 0; steps->stage--) {
-        bool has_changed = false;
-        if (rollback_steps_narrow(steps, &machine->fleet, &has_changed) != ERR_OK ||
-            !rollback_steps_keep_any(steps)) {
+        bool has_changed = rollback_steps_narrow(steps, &machine->fleet);
+        if (!rollback_steps_keep_any(steps)) {
             break;
         }
         if (has_changed) {
@@ -168,11 +167,10 @@ static enum machine_state step_back(struct machine *machine)
 static enum machine_state fail_in_steps(struct machine *machine, enum deploy_result result)
 {
     if (!machine_is_stage_live(machine) || machine->stage == 1 || machine->change_zxid == 0 ||
-        machine->fleet.batches.size != 0 ||
-        rollback_steps_begin(&machine->steps, &machine->fleet, machine->stage,
-                             machine->base_zxid) != ERR_OK) {
+        machine->fleet.batches.size != 0) {
         return fail(machine, result);
     }
+    rollback_steps_begin(&machine->steps, &machine->fleet, machine->stage, machine->base_zxid);
     note_failure(machine, result);
     return step_back(machine);
 }
@@ -429,13 +427,10 @@ static enum machine_state begin_stage(struct machine *machine, uint32_t stage)
         machine->fleet.batches.goal_zxid = machine->state_zxid;
     }
     machine->fleet.additions.count = 0;
-    enum err err = policy_widen(machine->policy, stage, &machine->fleet);
+    policy_widen(machine->policy, stage, &machine->fleet);
     machine->stage = stage;
     machine->steps.reaches[stage - 1] = machine->fleet.reach;
     begin_wait(machine);
-    if (err != ERR_OK) {
-        return after_error(machine, err);
-    }
     tell(machine, NEWS_STAGE_BEGINS);
     return MACHINE_UPDATING_PIN;
 }

@@ -70,67 +70,67 @@ static struct share share_of(const struct deploy_policy *policy, uint32_t stage,
     return share;
 }
 
-static enum err add_by_rank(const struct deploy_policy *policy, uint32_t stage, struct fleet *fleet)
+static void add_by_rank(const struct deploy_policy *policy, uint32_t stage, struct fleet *fleet)
 {
-    return policy_is_canary_stage(policy, stage)
-               ? ERR_OK
-               : fleet_widen(fleet, share_of(policy, stage, fleet));
+    if (!policy_is_canary_stage(policy, stage)) {
+        fleet_widen(fleet, share_of(policy, stage, fleet));
+    }
 }
 
 /* Adds the hosts that are to prove a path or a value. The pinned version, to which an abort returns, needs no proof. */
-static enum err add_for_proof(const struct deploy_policy *policy, uint32_t stage,
-                              struct fleet *fleet)
+static void add_for_proof(const struct deploy_policy *policy, uint32_t stage, struct fleet *fleet)
 {
     if (policy->aborts) {
-        return ERR_OK;
+        return;
     }
     if (!policy_is_canary_stage(policy, stage)) {
         fleet_cover_paths(fleet);
     }
-    return stage == 1 ? fleet_cover_lines(fleet) : ERR_OK;
+    if (stage == 1) {
+        fleet_cover_lines(fleet);
+    }
 }
 
 /* The hosts for a proof join the first batch, because only that one is rolled back. In a later one, they take places. */
-static enum err add_hosts(const struct deploy_policy *policy, uint32_t stage, struct fleet *fleet)
+static void add_hosts(const struct deploy_policy *policy, uint32_t stage, struct fleet *fleet)
 {
     struct fleet_batches *batches = &fleet->batches;
 
     batches->room =
         batches->size != 0 ? PLANT(BATCH_TAKES_STAGE, UINT64_MAX, batches->size) : UINT64_MAX;
     if (batches->number > 1) {
-        enum err err = add_for_proof(policy, stage, fleet);
-        return err == ERR_OK ? add_by_rank(policy, stage, fleet) : err;
+        add_for_proof(policy, stage, fleet);
+        add_by_rank(policy, stage, fleet);
+        return;
     }
-    enum err err = add_by_rank(policy, stage, fleet);
+    add_by_rank(policy, stage, fleet);
     batches->room = UINT64_MAX;
-    return err == ERR_OK ? add_for_proof(policy, stage, fleet) : err;
+    add_for_proof(policy, stage, fleet);
 }
 
-enum err policy_widen(const struct deploy_policy *policy, uint32_t stage, struct fleet *fleet)
+void policy_widen(const struct deploy_policy *policy, uint32_t stage, struct fleet *fleet)
 {
     struct fleet_batches *batches = &fleet->batches;
     bool is_last = stage == policy_stage_count(policy);
 
     if (is_last && batches->size == 0) {
         fleet->reach.is_all = true;
-        return ERR_OK;
+        return;
     }
     batches->number += batches->size != 0;
     batches->has_next = false;
-    enum err err = add_hosts(policy, stage, fleet);
+    add_hosts(policy, stage, fleet);
     if (fleet->counts[STANDING_OUTSIDE] == 0) {
         fleet->reach.is_all = is_last;
         batches->has_next = false;
     }
-    return err;
 }
 
 enum err policy_plan(const struct deploy_policy *policy, struct fleet *fleet)
 {
-    enum err err = fleet_look(fleet, fleet->table, /* now_ms */ 1);
-
-    for (uint32_t stage = 1; err == ERR_OK && stage <= policy_stage_count(policy);) {
-        err = policy_widen(policy, stage, fleet);
+    TRY(fleet_look(fleet, fleet->table, /* now_ms */ 1));
+    for (uint32_t stage = 1; stage <= policy_stage_count(policy);) {
+        policy_widen(policy, stage, fleet);
         enum standing inside = fleet->reach.is_all ? STANDING_OUTSIDE : STANDING_PENDING;
         for (struct fleet_host *host = fleet->hosts; host < fleet->hosts + fleet->host_count;
              host++) {
@@ -141,5 +141,5 @@ enum err policy_plan(const struct deploy_policy *policy, struct fleet *fleet)
         }
         stage += !fleet->batches.has_next;
     }
-    return err;
+    return ERR_OK;
 }

@@ -58,8 +58,8 @@ ProtobufCBinaryData policy_missing_canary(const struct fleet *fleet);
 /* Returns the size of a batch for the last look, or 0 without that option. */
 uint32_t policy_batch(const struct deploy_policy *policy, const struct fleet *fleet);
 
-/* Widens fleet->reach to this stage, or by its next batch. Fails with ERR_MEMORY. */
-enum err policy_widen(const struct deploy_policy *policy, uint32_t stage, struct fleet *fleet);
+/* Widens fleet->reach to this stage, or by its next batch. */
+void policy_widen(const struct deploy_policy *policy, uint32_t stage, struct fleet *fleet);
 
 /* For a dry run, after fleet_survey: sets fleet_host.planned_stage and planned_batch, as if all watched paths changed. */
 enum err policy_plan(const struct deploy_policy *policy, struct fleet *fleet);

@@ -33,19 +33,19 @@ static bool takes_part(const struct rollback_steps *steps, const struct fleet *f
 }
 
 /* Sets the empty `out` to the ranks of the hosts that take part and pass the test, apart from those in `except`. */
-static enum err collect(const struct rollback_steps *steps, const struct fleet *fleet,
-                        host_test *test, const struct ranks *except, struct ranks *out)
+static void collect(const struct rollback_steps *steps, const struct fleet *fleet, host_test *test,
+                    const struct ranks *except, struct ranks *out)
 {
     for (const struct fleet_host *host = fleet->hosts; host < fleet->hosts + fleet->host_count;
          host++) {
         uint64_t rank = host->report->rank;
         if (takes_part(steps, fleet, host) && test(steps, host) &&
-            (except == NULL || !has_rank(except, rank)) && ARRAY_APPEND(out, rank) != ERR_OK) {
-            return ERR_MEMORY;
+            (except == NULL || !has_rank(except, rank))) {
+            ARRAY_APPEND(out, rank);
         }
     }
     if (out->count == 0) {
-        return ERR_OK;
+        return;
     }
     qsort(out->items, out->count, sizeof *out->items, fleet_compare_ranks);
     size_t count = 1;
@@ -55,7 +55,6 @@ static enum err collect(const struct rollback_steps *steps, const struct fleet *
         }
     }
     out->count = count;
-    return ERR_OK;
 }
 
 /* ---- one host ---- */
@@ -126,35 +125,28 @@ static uint32_t newest_kept_stage(const struct rollback_steps *steps, const stru
 
 /* ---- the interface ---- */
 
-enum err rollback_steps_begin(struct rollback_steps *steps, const struct fleet *fleet,
-                              uint32_t failed_stage, uint64_t base_zxid)
+void rollback_steps_begin(struct rollback_steps *steps, const struct fleet *fleet,
+                          uint32_t failed_stage, uint64_t base_zxid)
 {
     steps->failed_stage = steps->stage = steps->whole_stage = failed_stage;
     steps->base_zxid = base_zxid;
-    return collect(steps, fleet, is_silent, /* except */ NULL, &steps->overdue);
+    collect(steps, fleet, is_silent, /* except */ NULL, &steps->overdue);
 }
 
-enum err rollback_steps_narrow(struct rollback_steps *steps, const struct fleet *fleet,
-                               bool *out_has_changed)
+bool rollback_steps_narrow(struct rollback_steps *steps, const struct fleet *fleet)
 {
     struct ranks urgent = {0};
     struct ranks kept = {0};
-    enum err err = collect(steps, fleet, is_urgent, /* except */ NULL, &urgent);
 
-    if (err == ERR_OK) {
-        err = collect(steps, fleet, may_wait, &urgent, &kept);
-    }
+    collect(steps, fleet, is_urgent, /* except */ NULL, &urgent);
+    collect(steps, fleet, may_wait, &urgent, &kept);
     ARRAY_DONE(&urgent);
-    if (err != ERR_OK) {
-        ARRAY_DONE(&kept);
-        return err;
-    }
     uint32_t whole_stage = kept.count > steps->ranks_max ? steps->stage : 0;
     CHECK_OP(whole_stage, <=, steps->whole_stage);
     for (size_t i = 0; steps->whole_stage == 0 && i < kept.count; i++) {
         CHECK(has_rank(&steps->kept, kept.items[i]));
     }
-    *out_has_changed =
+    bool has_changed =
         whole_stage != steps->whole_stage || (whole_stage == 0 && kept.count != steps->kept.count);
     ARRAY_DONE(&steps->kept);
     steps->kept = kept;
@@ -162,7 +154,7 @@ enum err rollback_steps_narrow(struct rollback_steps *steps, const struct fleet 
     if (whole_stage == 0) {
         steps->stage = newest_kept_stage(steps, fleet);
     }
-    return ERR_OK;
+    return has_changed;
 }
 
 bool rollback_steps_keep_any(const struct rollback_steps *steps)
@@ -204,10 +196,10 @@ struct rollback_counts rollback_steps_count(const struct rollback_steps *steps,
     return counts;
 }
 
-enum err rollback_steps_give_up(struct rollback_steps *steps, const struct fleet *fleet)
+void rollback_steps_give_up(struct rollback_steps *steps, const struct fleet *fleet)
 {
     steps->overdue.count = 0;
-    return collect(steps, fleet, is_not_back, /* except */ NULL, &steps->overdue);
+    collect(steps, fleet, is_not_back, /* except */ NULL, &steps->overdue);
 }
 
 void rollback_steps_done(struct rollback_steps *steps)

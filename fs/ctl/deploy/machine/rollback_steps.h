@@ -37,14 +37,13 @@ struct rollback_steps {
     uint64_t first_zxid;  /* the entry of the first step; the caller sets it */
 };
 
-/* The functions take the fleet's last look. Those with an error fail with ERR_MEMORY. */
-enum err rollback_steps_begin(struct rollback_steps *steps, const struct fleet *fleet,
-                              uint32_t failed_stage, uint64_t base_zxid);
+/* The functions take the fleet's last look. */
+void rollback_steps_begin(struct rollback_steps *steps, const struct fleet *fleet,
+                          uint32_t failed_stage, uint64_t base_zxid);
 
 /* Keeps only those hosts up to steps->stage that are healthy on the change. Never keeps a host again. Skips a stage
- * that has no such host. Sets *out_has_changed if the pin must change. */
-enum err rollback_steps_narrow(struct rollback_steps *steps, const struct fleet *fleet,
-                               bool *out_has_changed);
+ * that has no such host. Returns true if the pin must change. */
+bool rollback_steps_narrow(struct rollback_steps *steps, const struct fleet *fleet);
 
 bool rollback_steps_keep_any(const struct rollback_steps *steps);
 
@@ -61,6 +60,6 @@ struct rollback_counts rollback_steps_count(const struct rollback_steps *steps,
                                             const struct fleet *fleet);
 
 /* Makes the returning hosts overdue. */
-enum err rollback_steps_give_up(struct rollback_steps *steps, const struct fleet *fleet);
+void rollback_steps_give_up(struct rollback_steps *steps, const struct fleet *fleet);
 
 void rollback_steps_done(struct rollback_steps *steps);

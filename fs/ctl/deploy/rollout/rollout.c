@@ -174,15 +174,15 @@ static enum err poll_table(struct ctl *ctl, struct wait *wait, struct rollout_ta
     bool has_explained = false;
 
     for (;;) {
-        enum err err = rollout_read(ctl, wait->begin_zxid, flags, table);
-        if (err == ERR_OK && wait->until_ms != 0) {
+        TRY(rollout_read(ctl, wait->begin_zxid, flags, table));
+        if (wait->until_ms != 0) {
             rollout_discount_unproven(table);
         }
-        if (err == ERR_OK && wait->options.change_zxid != 0) {
-            err = check_change(ctl, wait);
+        if (wait->options.change_zxid != 0) {
+            TRY(check_change(ctl, wait));
         }
-        if (err != ERR_OK || wait->later.is_listed || is_final(ctl, table, wait)) {
-            return err;
+        if (wait->later.is_listed || is_final(ctl, table, wait)) {
+            return ERR_OK;
         }
         uint64_t now_ms = clock_monotonic_ms();
         if (!has_explained && (now_ms >= agents_due_ms || rollout_unserved(table) != NULL)) {

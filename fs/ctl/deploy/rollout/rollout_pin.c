@@ -33,21 +33,17 @@ bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer
 {
     static const char separators[] = ", \t\r\n";
     size_t begin = out->len;
-    enum err err = ERR_OK;
 
     out->max = PIN_PATTERNS_BYTES_MAX;
-    for (const char *text = given + strspn(given, separators); *text != '\0' && err == ERR_OK;) {
+    for (const char *text = given + strspn(given, separators); *text != '\0';) {
         size_t len = strcspn(text, separators);
-        err = buffer_append(out, ",", out->len != 0 ? 1 : 0);
-        if (err == ERR_OK) {
-            err = buffer_append(out, text, len);
-        }
+        buffer_append(out, ",", out->len != 0 ? 1 : 0);
+        buffer_append(out, text, len);
         text += len + strspn(text + len, separators);
     }
-    if (err != ERR_OK) {
-        (void)ctl_usage(ctl, "the host names exceed %u bytes; use patterns such as 'web1*'",
-                        PIN_PATTERNS_BYTES_MAX);
-        return false;
+    if (out->err != ERR_OK) {
+        return BAD_USAGE(ctl, "the host names exceed %u bytes; use patterns such as 'web1*'",
+                         PIN_PATTERNS_BYTES_MAX);
     }
     if (out->len == begin || given[strspn(given, separators)] == '/') {
         (void)ctl_usage(ctl, "'%s' is not a list of hosts, such as 'web1?,db3'", given);
@@ -91,22 +87,21 @@ static void meet(const Wire__Rollout *row, uint64_t wait_ms, struct holder *hold
 /* Returns ERR_OK when another attempt is worthwhile, and ERR_BUSY when the time is up. */
 static enum err await_end(struct ctl *ctl, uint64_t wait_ms, struct holder *holder)
 {
-    struct rollout_table table = {.row_count = 0};
-    enum err err = ERR_OK;
+    AUTO(rollout_table_done) struct rollout_table table = {.row_count = 0};
 
-    for (unsigned polls = 0; err == ERR_OK; polls++) {
-        err = rollout_read(ctl, 0, /* flags */ 0, &table);
-        const Wire__Rollout *row = err == ERR_OK ? find_deploy(&table) : NULL;
+    for (unsigned polls = 0;; polls++) {
+        TRY(rollout_read(ctl, 0, /* flags */ 0, &table));
+        const Wire__Rollout *row = find_deploy(&table);
         bool was_shown = holder->lock_zxid != 0 && holder->lock_zxid != UINT64_MAX;
         meet(row, wait_ms, holder);
-        if (err != ERR_OK || (row == NULL && (was_shown || polls >= BLIND_PAUSES))) {
-            break;
+        if (row == NULL && (was_shown || polls >= BLIND_PAUSES)) {
+            return ERR_OK;
         }
-        err = clock_monotonic_ms() < holder->until_ms ? ERR_OK : ERR_BUSY;
+        if (clock_monotonic_ms() >= holder->until_ms) {
+            return ERR_BUSY;
+        }
         rollout_pause(ctl, &table);
     }
-    rollout_table_done(&table);
-    return err;
 }
 
 /* Waits until the lock request `ticket` is granted. Any reader can take the lock, and a waiting deploy can be stopped. So
@@ -114,55 +109,54 @@ static enum err await_end(struct ctl *ctl, uint64_t wait_ms, struct holder *hold
 static enum err await_grant(struct ctl *ctl, uint64_t ino, uint64_t ticket, uint64_t wait_ms,
                             struct holder *holder)
 {
-    struct rollout_table table = {.row_count = 0};
+    AUTO(rollout_table_done) struct rollout_table table = {.row_count = 0};
     uint64_t busy_ms = clock_monotonic_ms();
-    enum err err = ERR_OK;
 
-    while (err == ERR_OK && clock_monotonic_ms() < busy_ms + KILLED_MS) {
-        Wire__Answer *answer = NULL;
-        err = ctl_ask(
+    while (clock_monotonic_ms() < busy_ms + KILLED_MS) {
+        AUTO_ANSWER Wire__Answer *answer = NULL;
+        TRY(ctl_ask(
             ctl,
             REQUEST_LOCK_READ(ino, .space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, .ticket = ticket),
-            &answer);
-        bool is_queued = err == ERR_OK && answer->queued;
-        ctl_free(answer);
-        if (!is_queued || (err = rollout_read(ctl, 0, /* flags */ 0, &table)) != ERR_OK) {
-            break;
+            &answer));
+        if (!answer->queued) {
+            return ERR_OK;
         }
+        TRY(rollout_read(ctl, 0, /* flags */ 0, &table));
         const Wire__Rollout *row = find_deploy(&table);
         if (row != NULL) {
             busy_ms = clock_monotonic_ms();
             meet(row, wait_ms, holder);
-            err = busy_ms < holder->until_ms ? ERR_OK : ERR_BUSY;
+            if (busy_ms >= holder->until_ms) {
+                return ERR_BUSY;
+            }
         }
         rollout_pause(ctl, &table);
     }
-    rollout_table_done(&table);
-    return err;
+    return ERR_OK;
+}
+
+static enum err take_queue_lock(struct ctl *ctl, uint64_t wait_ms, struct holder *holder)
+{
+    AUTO_ANSWER Wire__Answer *answer = NULL;
+    Wire__Attr attr;
+
+    TRY(node_stat(ctl, AT_TARGET(ctl), &attr));
+    TRY(ctl_ask(ctl,
+                REQUEST_LOCK(attr.ino, .space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, .owner = 1,
+                             .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .start = UINT64_MAX,
+                             .end = UINT64_MAX, .wait = true, .pid = (uint32_t)getpid()),
+                &answer));
+    return answer->queued ? await_grant(ctl, attr.ino, answer->zxid, wait_ms, holder) : ERR_OK;
 }
 
 /* Waits for the deploys that came earlier. A deploy that cannot join the queue, as for a new path, goes on without it. */
 static enum err queue_up(struct ctl *ctl, uint64_t wait_ms, struct holder *holder)
 {
-    Wire__Answer *answer = NULL;
-    Wire__Attr attr;
-    enum err err = node_stat(ctl, AT_TARGET(ctl), &attr);
+    enum err err = take_queue_lock(ctl, wait_ms, holder);
+    bool ends_deploy =
+        err == ERR_BUSY || err == ERR_CANCELED || err == ERR_TIMEOUT || err == ERR_NO_LEADER;
 
-    if (err == ERR_OK) {
-        err =
-            ctl_ask(ctl,
-                    REQUEST_LOCK(attr.ino, .space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, .owner = 1,
-                                 .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .start = UINT64_MAX,
-                                 .end = UINT64_MAX, .wait = true, .pid = (uint32_t)getpid()),
-                    &answer);
-    }
-    if (err == ERR_OK && answer->queued) {
-        err = await_grant(ctl, attr.ino, answer->zxid, wait_ms, holder);
-    }
-    ctl_free(answer);
-    return err == ERR_BUSY || err == ERR_CANCELED || err == ERR_TIMEOUT || err == ERR_NO_LEADER
-               ? err
-               : ERR_OK;
+    return ends_deploy ? err : ERR_OK;
 }
 
 enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_ms,
@@ -171,20 +165,20 @@ enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_
     bool is_deploy = op->deployer.len != 0;
     struct holder holder = {.lock_zxid = UINT64_MAX,
                             .limit_ms = is_deploy ? UINT64_MAX : clock_monotonic_ms() + BY_HAND_MS};
-    enum err err = is_deploy ? queue_up(ctl, wait_ms, &holder) : ERR_OK;
 
     *out_zxid = 0;
-    while (err == ERR_OK) {
-        Wire__Answer *answer = NULL;
-        err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), &answer);
-        *out_zxid = err == ERR_OK ? answer->zxid : 0;
-        ctl_free(answer);
+    if (is_deploy) {
+        TRY(queue_up(ctl, wait_ms, &holder));
+    }
+    for (;;) {
+        AUTO_ANSWER Wire__Answer *answer = NULL;
+        enum err err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), &answer);
         if (err != ERR_BUSY) {
+            *out_zxid = err == ERR_OK ? answer->zxid : 0;
             return err;
         }
-        err = await_end(ctl, wait_ms, &holder);
+        TRY(await_end(ctl, wait_ms, &holder));
     }
-    return err;
 }
 
 enum ctl_exit rollout_pin_failed(const struct ctl *ctl, const char *argument, enum err err)

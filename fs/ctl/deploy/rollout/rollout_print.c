@@ -79,7 +79,7 @@ static void print_word(ProtobufCBinaryData name, int width)
 {
     struct buffer text = {0};
 
-    (void)text_escape(&text, name.data, name.len, /* blanks_too */ true);
+    text_escape(&text, name.data, name.len, /* blanks_too */ true);
     (void)printf("%-*.*s", width, text.len != 0 ? (int)text.len : 1,
                  text.len != 0 ? (const char *)text.data : "-");
     buffer_done(&text);

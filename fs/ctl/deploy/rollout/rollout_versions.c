@@ -99,12 +99,9 @@ static void show_path(struct finder *finder, uint64_t *zxids, size_t count, json
 
 static enum err show_table(struct ctl *ctl, const struct rollout_table *table, json_t *list)
 {
-    uint64_t *zxids = calloc(table->report_count + 1, sizeof *zxids);
+    AUTO_FREE uint64_t *zxids = xcalloc(table->report_count + 1, sizeof *zxids);
     struct finder finder = {.ctl = ctl};
 
-    if (zxids == NULL) {
-        return ERR_MEMORY;
-    }
     for (size_t at = 0; at < table->report_count;) {
         size_t count = 0;
         finder.path = table->reports[at]->path;
@@ -116,7 +113,6 @@ static enum err show_table(struct ctl *ctl, const struct rollout_table *table, j
         }
         show_path(&finder, zxids, count, list);
     }
-    free(zxids);
     return finder.is_offline ? ERR_TIMEOUT : ERR_OK;
 }
 
