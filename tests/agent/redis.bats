@@ -14,11 +14,10 @@ load ../lib/machines
 
 SHIPPED=/usr/share/quorumfs/watches
 
-q() { at 1 quorumctl "$@"; }
-deploy() { q deploy -w 240 "$@" /srv/redis /config/redis; }
+deploy() { at 1 quorumctl deploy -w 240 "$@" /srv/redis /config/redis; }
 edit() { at 1 sed -i "$2" "/srv/redis/$1"; }
 append() { printf '%s\n' "${@:2}" | at 1 tee -a "/srv/redis/$1"; }
-reports() { wait_for 60 gives ".hosts[] | select(.host == \"m$1\") | $2" q --json rollout status --long /config/redis; }
+reports() { wait_for 60 gives ".hosts[] | select(.host == \"m$1\") | $2" at 1 quorumctl --json rollout status --long /config/redis; }
 started() { at "$1" systemctl show --value -p InvocationID redis-server; }
 give_password() { at "$1" sh -c 'umask 077; echo "password = $0" >/etc/quorumfs/redis.values' "$2"; }
 
@@ -54,7 +53,7 @@ install -m 644 /etc/redis/redis.conf /srv/redis
 SCRIPT
     boot_with_replica 'http = 127.0.0.1:8080' 'http_tree = true'
     deploy --no-hosts --json | jq .zxid >"$T/before"
-    q key add hosts --read-only --path /config/redis --output host.key
+    at 1 quorumctl key add hosts --read-only --path /config/redis --output host.key
     at 1 cat host.key >"$T/host.key"
     for i in 2 3; do
         wait_for 120 has_booted $i
@@ -70,7 +69,7 @@ setup() { :; }
 shows_no_secret()
 {
     {
-        q --json rollout status --long /config/redis || [ $? = 3 ] # 3: a host has refused its values
+        at 1 quorumctl --json rollout status --long /config/redis || [ $? = 3 ] # 3: a host has refused its values
         at 1 sh -ec 'for page in / /status /metrics /histories /hosts; do curl -fsS "http://127.0.0.1:8080$page"; done'
         for i in 1 2 3; do
             at $i journalctl --no-pager -u quorumfs-watch@redis
@@ -126,7 +125,7 @@ teardown()
 }
 
 @test "a rollback to before the template works, and so does the next deploy" {
-    q deploy -w 240 --at "$(<"$T/before")" /config/redis
+    at 1 quorumctl deploy -w 240 --at "$(<"$T/before")" /config/redis
     for i in 2 3; do
         at $i cat /etc/redis/redis.conf | cmp - /etc/redis/redis.conf
         prints PONG at $i redis-cli ping
@@ -161,7 +160,7 @@ teardown()
 
 @test "one deploy rotates the password on all hosts, a bad one stops at the canary, and no other user finds either" {
     at 2 sh -ec 'mkdir /etc/redis/local; echo "replica-priority 7" >/etc/redis/local/role.conf'
-    before=$(q --json log -n 1 /config/redis | jq '.changes[-1].zxid')
+    before=$(at 1 quorumctl --json log -n 1 /config/redis | jq '.changes[-1].zxid')
     for i in 1 2 3; do
         at $i truncate -s 0 /etc/quorumfs/redis.values
     done
@@ -182,7 +181,7 @@ teardown()
         for words in "get /config/redis/.qsecrets" "diff --at $0 /config/redis" "log /config/redis" "rollout status --long /config"; do
             quorumctl $words; done
         curl -sS http://127.0.0.1:8080/tree/config/redis/.qsecrets; cat /etc/redis/redis.conf; true' \
-        "$before" "$(q --json log -n 1 /config/redis | jq '.changes[-1].zxid')" >"$T/found" 2>&1
+        "$before" "$(at 1 quorumctl --json log -n 1 /config/redis | jq '.changes[-1].zxid')" >"$T/found" 2>&1
     grep -F '.qsecrets: permission denied' "$T/found"
     run -1 grep sesame "$T/found"
 }

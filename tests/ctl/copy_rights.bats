@@ -17,11 +17,11 @@ setup()
     APP=$T/a/app
     mount_tree a 1
     mkdir "$APP" "$T/new"
-    q history --keep 1d /app
+    q_synced history --keep 1d /app
 }
 
-q() { "${Q[@]}" "$@" && sync "$T/a"; }
-put() { q put -r "$T/new" /app; }
+q_synced() { "${Q[@]}" "$@" && sync "$T/a"; }
+put() { q_synced put -r "$T/new" /app; }
 
 # as UID[,GROUP...] COMMAND...
 as() { setpriv --reuid "${1%%,*}" --regid "${1%%,*}" --groups "$1" "${@:2}"; }
@@ -64,9 +64,9 @@ has_acl() { matches "$(stat -c %u:%g "$1") $(getfacl -acnpE "$1" | sed -E 's/^(.
     fails 0 '*dir: it stays closed*group: it stays closed, with the owner 0:33*password: it stays closed*--modes*' put
     prints '600 33:33 600 0:33 644 34:34 700 0:0 ' stat --printf '%a %u:%g ' "$APP"/{password,group,public,dir}
     prints new cat "$APP/password"
-    q put "$T/new/password" /app/password
+    q_synced put "$T/new/password" /app/password
     not as 34 cat "$APP/password"
-    q put -r --modes "$T/new" /app
+    q_synced put -r --modes "$T/new" /app
     prints '644 0:0 640 34:34 755 0:0 ' stat --printf '%a %u:%g ' "$APP"/{password,group,dir}
 }
 
@@ -80,13 +80,13 @@ has_acl() { matches "$(stat -c %u:%g "$1") $(getfacl -acnpE "$1" | sed -E 's/^(.
     has_acl "$APP/key" '0:0 u::rw- u:34:r-- g::--- m::r-- o::---'
     diff <(cd "$APP/sub" && getfacl . conf) <(cd "$APP/by-cp" && getfacl . conf)
     prints 'Nothing differs.' put
-    prints 'Nothing differs.' q put "$T/new/sub/conf" /app/sub/conf
+    prints 'Nothing differs.' q_synced put "$T/new/sub/conf" /app/sub/conf
 }
 
 @test "a file that put replaces keeps its ACLs and attributes" {
     chown 1001 "$APP"
-    q create --plain /app/conf old
-    q acl --set world:anyone:r /app/conf
+    q_synced create --plain /app/conf old
+    q_synced acl --set world:anyone:r /app/conf
     setfacl -m u:34:- "$APP/conf"
     setfattr -n user.note -v kept "$APP/conf"
     setfacl -d -m u:35:rw "$APP"
@@ -94,7 +94,7 @@ has_acl() { matches "$(stat -c %u:%g "$1") $(getfacl -acnpE "$1" | sed -E 's/^(.
     q_as 1001 put -r "$T/new" /app
     has_acl "$APP/conf" '1001:1001 u::rw- u:34:--- g::r-- m::r-- o::r--'
     prints kept getfattr --absolute-names --only-values -n user.note "$APP/conf"
-    prints world:anyone:r q acl /app/conf
+    prints world:anyone:r q_synced acl /app/conf
     prints conf ls -A "$APP"
 }
 
@@ -117,7 +117,7 @@ has_acl() { matches "$(stat -c %u:%g "$1") $(getfacl -acnpE "$1" | sed -E 's/^(.
     echo sample >"$APP/sub/key"
     chmod 644 "$APP/sub/key"
     inode=$(stat -c %i "$APP/sub/key")
-    q restore --at "$before" /app
+    q_synced restore --at "$before" /app
     [ "$(stat -c %i "$APP/sub/key")" != "$inode" ]
     inode=$(stat -c %i "$APP/sub/key")
     chmod 644 "$T/new/sub/key" # Nobody loses access, so the file stays.
@@ -188,14 +188,14 @@ start_watch()
 }
 
 @test "the history names the user of a quorumctl with a key" {
-    q key add web >"$T/web.key"
-    q key add --no-root guest >"$T/guest.key"
+    q_synced key add web >"$T/web.key"
+    q_synced key add --no-root guest >"$T/guest.key"
     chmod 777 "$APP"
     chown 1001 "$T/guest.key"
     chmod 600 "$T"/*.key
     echo x >"$T/new/conf"
     remote --key "$T/web.key" put -r "$T/new" /app
     as 1001 "$T/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/guest.key" create /app/guest x
-    prints '* 0 quorumctl*' q log /app/conf
-    prints '* 1001 quorumctl*' q log /app/guest
+    prints '* 0 quorumctl*' q_synced log /app/conf
+    prints '* 1001 quorumctl*' q_synced log /app/guest
 }

@@ -16,7 +16,7 @@ fails_as()
 }
 
 without_key() { quorumctl --json --server "unix:$T/socket" --key "$T/none" "$@"; }
-q() { ctl 1 --json "$@"; }
+q_json() { q --json "$@"; }
 
 # bats test_tags=large
 @test "each command prints one object for a wrong option, and for a missing key" {
@@ -57,33 +57,33 @@ q() { ctl 1 --json "$@"; }
 
 @test "the object of a later step has the code of its cause" {
     start_ensemble 1
-    q create /a x
-    q snapshot save "$T/saved"
+    q_json create /a x
+    q_json snapshot save "$T/saved"
     echo text >"$T/text"
-    fails_as NO_NODE q snapshot save "$T/none/saved"
-    fails_as NO_SPACE q snapshot save /dev/full
-    fails_as CORRUPT q snapshot show "$T/text"
-    fails_as EXISTS q restore "$T/saved" /a
-    fails_as NO_NODE q restore "$T/saved" /b
-    fails_as IO q restore "$T/none" /b
-    q ca -d "$T" client name
-    fails_as EXISTS q ca -d "$T" client name
-    fails_as NO_NODE q ca -d "$T/"$'\xff' client name
-    fails_as NO_NODE q lock /lock -- "$T/none"
+    fails_as NO_NODE q_json snapshot save "$T/none/saved"
+    fails_as NO_SPACE q_json snapshot save /dev/full
+    fails_as CORRUPT q_json snapshot show "$T/text"
+    fails_as EXISTS q_json restore "$T/saved" /a
+    fails_as NO_NODE q_json restore "$T/saved" /b
+    fails_as IO q_json restore "$T/none" /b
+    q_json ca -d "$T" client name
+    fails_as EXISTS q_json ca -d "$T" client name
+    fails_as NO_NODE q_json ca -d "$T/"$'\xff' client name
+    fails_as NO_NODE q_json lock /lock -- "$T/none"
     fails_as TIMEOUT ctl 1 lock /lock -- quorumctl --server "$(servers)" --json lock -w 1 /lock -- true
     zxid=$(ctl 1 sync)
-    q set /a y
-    fails_as CONFIG q watch --since "$zxid" --once --debounce 1 --exec false /a
-    fails_as NOT_DIR q watch --since "$zxid" --once --state "$T/text/state" --exec true /a
+    q_json set /a y
+    fails_as CONFIG q_json watch --since "$zxid" --once --debounce 1 --exec false /a
+    fails_as NOT_DIR q_json watch --since "$zxid" --once --state "$T/text/state" --exec true /a
 }
 
 @test "a summary takes the failure in, and rm has an object for each path" {
     start_ensemble 1
-    fails_as NO_NODE q export --files "$T/files" /none
+    fails_as NO_NODE q_json export --files "$T/files" /none
     is_true '.complete == false' "$T/out"
-    q create /a x
-    q export --files "$T/whole" /a
+    q_json create /a x
+    q_json export --files "$T/whole" /a
     fails_as CONFIG without_key import --stale --files "$T/whole" /a
-    not q rm /none /a /other >"$T/out"
+    not q_json rm /none /a /other >"$T/out"
     jq -es 'map(.error) == ["NO_NODE", null, "NO_NODE"]' "$T/out"
 }

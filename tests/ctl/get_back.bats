@@ -5,8 +5,6 @@
 
 load ../lib/cluster
 
-q() { ctl 1 "$@"; }
-
 # Prints the names, metadata and contents of a tree.
 tree_of()
 (

@@ -9,8 +9,7 @@ load ../lib/fresh_hosts
 ETC=/etc/quorumfs
 NOBODY=(setpriv --reuid=65534 --regid=65534 --clear-groups)
 
-q() { on_host "$1" quorumctl "${@:2}" 3>&- 8>&-; }
-join_web() { q 1 key add web | q 2 join --key - "$@"; }
+join_web() { ctl_on 1 key add web | ctl_on 2 join --key - "$@"; }
 files_of() { on_host "$1" grep -r '' $ETC; }
 
 start()
@@ -18,27 +17,27 @@ start()
     for i in 1 2 3; do
         on_host "$i" rm -r /run/systemd
     done
-    q 1 setup host1 >/dev/null
+    ctl_on 1 setup host1 >/dev/null
     on_host 1 sed -i -e s/127.0.0.1/0.0.0.0/ $ETC/quorumd.conf
     on_host 1 systemctl --no-block enable --now quorumd
-    wait_for 20 q 1 key ls
+    wait_for 20 ctl_on 1 key ls
 }
 
 @test "join mounts the tree, needs no options afterwards, can be repeated, and replaces no file" {
     start
-    prints '*at each boot*--file /etc/quorumfs/mounts/q*' q 1 join host1 /srv/q/
+    prints '*at each boot*--file /etc/quorumfs/mounts/q*' ctl_on 1 join host1 /srv/q/
     prints $'server = unix:/run/quorumfs/quorumd.sock,host1\nkey = /etc/quorumfs/host.key' on_host 1 cat $ETC/host.conf
     (umask 077 && join_web host1 '/srv/my tree')
     prints $'644\n600' on_host 2 stat -c %a $ETC/host.{conf,key}
     on_host 2 sh -c 'echo hello >"/srv/my tree/file"'
-    prints hello q 2 get /file
+    prints hello ctl_on 2 get /file
     before=$(files_of 2)
-    q 1 join host1 /srv/q
+    ctl_on 1 join host1 /srv/q
     join_web host1 '/srv/my tree'
-    fails 1 '*host.conf exists and differs*server = host3*' q 2 join host3
-    fails 1 '*my_tree exists and differs*MOUNTPOINT=/srv/my_tree*' q 2 join host1 /srv/my_tree
-    q 1 key add other --output "$T/other"
-    refuses 1 '*has another key*remove the file' q 2 join --key "$T/other" host1
+    fails 1 '*host.conf exists and differs*server = host3*' ctl_on 2 join host3
+    fails 1 '*my_tree exists and differs*MOUNTPOINT=/srv/my_tree*' ctl_on 2 join host1 /srv/my_tree
+    ctl_on 1 key add other --output "$T/other"
+    refuses 1 '*has another key*remove the file' ctl_on 2 join --key "$T/other" host1
     [ "$(files_of 2)" = "$before" ]
 }
 
@@ -47,26 +46,26 @@ start()
 @test "a new mount file names only the key, and join accepts further options" {
     local needed=key=$ETC/host.key
     start
-    q 1 key add narrow --read-only | q 3 join --key - host1 /srv/q
+    ctl_on 1 key add narrow --read-only | ctl_on 3 join --key - host1 /srv/q
     on_host 3 grep -x "OPTIONS=$needed" $ETC/mounts/q
     on_host 3 grep -x 'options defaults' /srv/q/.quorumfs/status
     for options in "$needed,stop_jobs,session_timeout=60,publish_after=300" "publish_after=5,$needed"; do
         on_host 3 sed -i "s|^OPTIONS=.*|OPTIONS=$options|" $ETC/mounts/q
-        q 3 join host1 /srv/q
+        ctl_on 3 join host1 /srv/q
         on_host 3 grep -x "OPTIONS=$options" $ETC/mounts/q
     done
     for options in publish_after=300 key=/other.key "$needed,ro"; do
         on_host 3 sed -i "s|^OPTIONS=.*|OPTIONS=$options|" $ETC/mounts/q
-        fails 1 '*exists and differs*' q 3 join host1 /srv/q
+        fails 1 '*exists and differs*' ctl_on 3 join host1 /srv/q
     done
 }
 
 @test "a failed join keeps the key of its pipe, and a server that is down gets a warning" {
     start
-    fails 1 '*has no key*quorumctl key add*' q 2 join host1
-    fails 1 '*is empty*key rm*' q 2 join --key - host1 </dev/null
-    fails 1 '*standard input:1:*' q 2 join --key - host1 <<<nonsense
-    fails 2 '*separate servers by commas*' q 2 join host1 host3
+    fails 1 '*has no key*quorumctl key add*' ctl_on 2 join host1
+    fails 1 '*is empty*key rm*' ctl_on 2 join --key - host1 </dev/null
+    fails 1 '*standard input:1:*' ctl_on 2 join --key - host1 <<<nonsense
+    fails 2 '*separate servers by commas*' ctl_on 2 join host1 host3
     fails 1 '*cannot resolve the name hots3*' join_web host1,hots3
     fails 1 '*host3: connection refused*' join_web --timeout 1 host3
     fails 1 '*/etc is not empty*' join_web host1 /etc
@@ -76,11 +75,11 @@ start()
 
 @test "join deletes a new key that is refused, and never brings a removed one back" {
     start
-    q 1 join --name one host1
-    q 1 key rm one
-    on_host 1 cat $ETC/host.key | fails 1 '*refuses the key*' q 2 join --timeout 1 --key - host1
+    ctl_on 1 join --name one host1
+    ctl_on 1 key rm one
+    on_host 1 cat $ETC/host.key | fails 1 '*refuses the key*' ctl_on 2 join --timeout 1 --key - host1
     not files_of 2
-    fails 1 '*refuse the key in*' q 1 join --timeout 1 --name one host1
+    fails 1 '*refuse the key in*' ctl_on 1 join --timeout 1 --name one host1
     on_host 1 test -s $ETC/host.key
 }
 
@@ -100,10 +99,10 @@ start()
 
 @test "join with a new key fails until the mount uses it, names the units, and prints the limits of the key" {
     start
-    q 1 create --dir /config
-    q 1 key add narrow --read-only --path /config --output "$T/narrow"
+    ctl_on 1 create --dir /config
+    ctl_on 1 key add narrow --read-only --path /config --output "$T/narrow"
     prints '*is for /config only, read-only.*Only the directory /config is mounted at /srv/q, read-only.' \
-        q 2 join --key "$T/narrow" host1 /srv/q
+        ctl_on 2 join --key "$T/narrow" host1 /srv/q
     on_host 2 sh -c "rm $ETC/host.key; mkdir $ETC/watches; touch $ETC/watches/nginx.conf"
     fails 1 '*still uses the previous key*quorumfs@q*quorumfs-watch@nginx*' join_web host1 /srv/q
     fails 1 '*still uses the previous key*' join_web host1 /srv/q
@@ -111,17 +110,17 @@ start()
     on_host 2 umount /srv/q
     prints '*for the whole tree*The tree is mounted at /srv/q.' join_web host1 /srv/q
     on_host 2 rm $ETC/host.key
-    q 1 key replace web | fails 1 '*still uses the previous key*' q 2 join --key - host1 /srv/q
-    q 1 key retire web
-    wait_for 30 q 2 join host1 /srv/q
+    ctl_on 1 key replace web | fails 1 '*still uses the previous key*' ctl_on 2 join --key - host1 /srv/q
+    ctl_on 1 key retire web
+    wait_for 30 ctl_on 2 join host1 /srv/q
 }
 
 @test "a user's plain commands find the mount, and status says why it does not work, also beside a replica" {
     user() { on_host "$1" "${NOBODY[@]}" /srv/quorumctl "${@:2}"; }
     start
-    q 1 join --name one host1 /srv/q
+    ctl_on 1 join --name one host1 /srv/q
     join_web host1 /srv/q
-    q 1 create /file text
+    ctl_on 1 create /file text
     for i in 1 2; do
         on_host "$i" cp "$QUORUMFS_BIN/quorumctl" /srv
         prints '*works*' user "$i" status
@@ -129,8 +128,8 @@ start()
         prints text user "$i" get /file
     done
     fails 1 '*use sudo*in a mount: rm*' user 2 rm /file
-    q 1 key rm one
-    q 1 key rm web
+    ctl_on 1 key rm one
+    ctl_on 1 key rm web
     for i in 1 2; do
         wait_for 30 on_host "$i" grep -x 'state key refused' /srv/q/.quorumfs/status
         fails $((i == 1 ? 0 : 1)) '*the mount /srv/q does not work: key refused*' user "$i" status
@@ -143,14 +142,14 @@ start()
 @test "other servers do not get the key of host.conf, and other keys get its servers" {
     start
     join_web --name blue host1
-    fails 1 '*key*' q 2 --timeout 2 --server host1 ls /
-    q 1 key add boss --admin --output "$T/boss"
-    fails 1 '*NOT_ADMIN*' q 2 key ls
-    q 2 --key "$T/boss" key ls
-    QUORUMFS_KEY=$T/boss q 2 key ls
+    fails 1 '*key*' ctl_on 2 --timeout 2 --server host1 ls /
+    ctl_on 1 key add boss --admin --output "$T/boss"
+    fails 1 '*NOT_ADMIN*' ctl_on 2 key ls
+    ctl_on 2 --key "$T/boss" key ls
+    QUORUMFS_KEY=$T/boss ctl_on 2 key ls
     on_host 2 cp "$QUORUMFS_BIN/quorumctl" /srv
     fails 1 "*may not read this host's key*" on_host 2 "${NOBODY[@]}" /srv/quorumctl ls /
-    q 1 history --create /config/app
+    ctl_on 1 history --create /config/app
     printf '%s\n' 'path = /config/app' 'exec = echo "$QUORUMFS_HOST" >/srv/name' >"$T/watch"
     AS=in_background on_host 2 timeout 1000 quorumctl watch --file "$T/watch"
     wait_for 20 on_host 2 grep -x blue /srv/name
@@ -158,41 +157,41 @@ start()
 
 @test "on the host of a replica, only lasting commands that can read the key use host.conf" {
     start
-    q 1 join host1
-    q 1 create --dir --mode 777 /open
+    ctl_on 1 join host1
+    ctl_on 1 create --dir --mode 777 /open
     on_host 1 cp "$QUORUMFS_BIN/quorumctl" /srv
     on_host 1 "${NOBODY[@]}" /srv/quorumctl lock /open/job -- true
-    q 1 key ls
+    ctl_on 1 key ls
     on_host 1 rm /run/quorumfs/quorumd.sock
-    q 1 lock /job -- true
-    q 1 run --register /service -- true
-    fails 1 '*no such socket*' q 1 --timeout 1 ls /
+    ctl_on 1 lock /job -- true
+    ctl_on 1 run --register /service -- true
+    fails 1 '*no such socket*' ctl_on 1 --timeout 1 ls /
 }
 
 @test "host.conf may have a BOM and CRLF, and a wrong line is named" {
     start
     join_web host1
     on_host 2 sed -i '1s/^server/\xef\xbb\xbfServer/; s/$/ # mine\r/' $ETC/host.conf
-    q 2 ls /
+    ctl_on 2 ls /
     join_web host1
     for line in 'nmae = x' 'name = a b' 'name =' 'server = host3' '[main]' nonsense; do
         on_host 2 sed -i "3d; 2a $line" $ETC/host.conf
-        refuses 1 "*$ETC/host.conf:3: *" q 2 ls /
+        refuses 1 "*$ETC/host.conf:3: *" ctl_on 2 ls /
     done
-    fails 2 "*$ETC/host.conf:3: *" q 2 watch --exec true /
-    q 2 --server host1 --key $ETC/host.key ls /
+    fails 2 "*$ETC/host.conf:3: *" ctl_on 2 watch --exec true /
+    ctl_on 2 --server host1 --key $ETC/host.key ls /
 }
 
 @test "a path in a stopped mount is an error, and no node of the tree" {
     start
     join_web host1 /srv/q
-    q 1 create --dir -p /srv/q
+    ctl_on 1 create --dir -p /srv/q
     on_host 2 sh -ec 'umount /srv/q; ln -s q /srv/link; echo "host1 /srv/r quorumfs bg 0 0" >/etc/fstab'
     for path in /srv/{q,link,r}/job; do
-        fails 125 '*its mount is not running*' q 2 lock "$path" -- true
+        fails 125 '*its mount is not running*' ctl_on 2 lock "$path" -- true
     done
-    q 2 lock /srv/queue -- true
-    not q 1 stat /srv/q/job
+    ctl_on 2 lock /srv/queue -- true
+    not ctl_on 1 stat /srv/q/job
 }
 
 @test "neither the demo nor a test reaches the ensemble of a joined host" {
@@ -209,6 +208,6 @@ start()
     on_host 2 env -C /srv timeout 200 bash "$T/examples" >"$T/output" 2>&1 3>&- 8>&- || true # Some examples show a failure.
     grep 'fencing number' "$T/output"
     prints '*packets 0 *' nft_at 1 list ruleset
-    q 2 ls /
+    ctl_on 2 ls /
     not prints '*packets 0 *' nft_at 1 list ruleset
 }

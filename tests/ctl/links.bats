@@ -6,7 +6,6 @@
 : "${REPLICAS:=1}"
 load ../lib/mounts
 
-q() { ctl 1 "$@"; }
 local_q() { "$QUORUMFS_BIN/quorumctl" "$@"; }
 remote() { local_q --server "127.0.0.1:${CLIENT_PORTS[1]}" "$@"; }
 

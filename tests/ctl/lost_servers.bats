@@ -13,13 +13,11 @@ load ../lib/blocks
 ETC=/etc/quorumfs
 SNAPSHOT=2027-01-03.snapshot
 
-q() { on_host "$1" quorumctl "${@:2}" 3>&- 8>&-; }
-
 # The stand-in for systemctl starts no mounts.
 join_without_systemd()
 {
     on_host "$1" rm -rf /run/systemd
-    q "$1" join "${@:2}"
+    ctl_on "$1" join "${@:2}"
 }
 
 # start OPTION...: saves the snapshot with these options. web1 may use only /app.
@@ -31,18 +29,18 @@ start()
     done
     HOSTS_ARE='host1 host2 host3'
     first_host_begins
-    q 2 setup host1 host2 host3 <<<"$CODE"
-    q 3 setup host1 host2 host3 <<<"$CODE"
+    ctl_on 2 setup host1 host2 host3 <<<"$CODE"
+    ctl_on 3 setup host1 host2 host3 <<<"$CODE"
     wait "$FIRST"
-    wait_for 60 gives '.health.state == "works"' q 1 --json status
+    wait_for 60 gives '.health.state == "works"' ctl_on 1 --json status
     for i in 1 2 3; do
-        q "$i" join host1,host2,host3
+        ctl_on "$i" join host1,host2,host3
     done
-    q 1 create -p /app/file saved
-    (umask 077 && q 1 key add laptop >"$T/laptop.key")
-    q 1 key add --path /app web1 | join_without_systemd 7 --key - host1,host2,host3 /srv/q
+    ctl_on 1 create -p /app/file saved
+    (umask 077 && ctl_on 1 key add laptop >"$T/laptop.key")
+    ctl_on 1 key add --path /app web1 | join_without_systemd 7 --key - host1,host2,host3 /srv/q
     on_host 7 sed -i '1i # a comment' $ETC/mounts/q
-    q 1 snapshot save "$@" "$T/$SNAPSHOT"
+    ctl_on 1 snapshot save "$@" "$T/$SNAPSHOT"
     on_host 7 sh -c 'echo later >/srv/q/file; sync /srv/q/file'
 }
 
@@ -80,7 +78,7 @@ web1_reads_and_locks()
 {
     wait_for 90 prints saved on_host 7 timeout -s KILL 5 cat /srv/q/file
     on_host 7 flock -w 60 /srv/q/job sh -c 'echo again >/srv/q/file; sync /srv/q/file'
-    prints again q 4 get /app/file
+    prints again ctl_on 4 get /app/file
 }
 
 @test "new servers take over from a snapshot without keys, and one command gives an old host its key's limits and its mount" {
@@ -98,22 +96,22 @@ web1_reads_and_locks()
     wait_for 30 has_leader 4
     add_server 5
     add_server 6
-    gives 'map(select(.voter).address) == ["host4:2888", "host5:2888", "host6:2888"]' q 4 --json members
+    gives 'map(select(.voter).address) == ["host4:2888", "host5:2888", "host6:2888"]' ctl_on 4 --json members
     not on_host 6 test -e $ETC/snapshot
 
     # The snapshot has zeros in place of the secrets.
     (umask 077 && printf 'name = web1\nsecret = %s\n' "$(head -c 32 /dev/zero | base64)" >"$T/zero.key")
     before=$(on_host 7 grep -r '' $ETC)
-    fails 1 '*has the previous one again*' q 7 join --replace --key "$T/zero.key" host4
+    fails 1 '*has the previous one again*' ctl_on 7 join --replace --key "$T/zero.key" host4
     [ "$(on_host 7 grep -r '' $ETC | sort)" = "$(sort <<<"$before")" ]
-    prints '*web1 *no secret * /app*' q 4 key ls
-    fails 1 '*EXISTS*' q 4 key add --read-only web1
+    prints '*web1 *no secret * /app*' ctl_on 4 key ls
+    fails 1 '*EXISTS*' ctl_on 4 key add --read-only web1
 
     follow 4 restore-join-key 's/ |.*//' | follow 7 restore-join-key 's/.*ssh web1 //'
     web1_reads_and_locks
     on_host 7 grep -x '# a comment' $ETC/mounts/q
-    prints again q 7 get /app/file
-    fails 1 '*EXISTS*' q 4 key add web1
+    prints again ctl_on 7 get /app/file
+    fails 1 '*EXISTS*' ctl_on 4 key add web1
 }
 
 @test "with the keys, a host follows servers that have the old names, and needs one command for new names" {
@@ -125,8 +123,8 @@ web1_reads_and_locks()
     done
     prints '*keys will work*'$'\n    web1\n*' follow 4 restore-setup 's/host4$/--drop-key laptop --wait 0 host1/'
     web1_reads_and_locks
-    not q 6 --server host4 --key "$T/laptop.key" --timeout 2 ls /
-    q 4 join --name host1 host1
+    not ctl_on 6 --server host4 --key "$T/laptop.key" --timeout 2 ls /
+    ctl_on 4 join --name host1 host1
     add_server 5
     prints OPTIONS=--with-keys on_host 5 cat $ETC/snapshot
 
@@ -138,13 +136,13 @@ web1_reads_and_locks()
 }
 
 @test "a restore on an old server makes a new peer.key, and warns if the snapshot lacks the limits of keys" {
-    q 1 setup host1
+    ctl_on 1 setup host1
     wait_for 30 has_leader 1
-    q 1 snapshot save "$T/$SNAPSHOT"
+    ctl_on 1 snapshot save "$T/$SNAPSHOT"
     on_host 1 cat $ETC/peer.key >"$T/peer.key"
     hosts_die 1
     on_host 4 install -D -m 600 "$T/peer.key" $ETC/peer.key
-    prints '*neither keys nor their limits*.keys file*' q 4 setup --restore "$T/$SNAPSHOT" --wait 0 host4
+    prints '*neither keys nor their limits*.keys file*' ctl_on 4 setup --restore "$T/$SNAPSHOT" --wait 0 host4
     wait_for 30 has_leader 4
     not on_host 4 cmp -s "$T/peer.key" $ETC/peer.key
 }

@@ -6,8 +6,6 @@
 load ../lib/cluster
 load ../lib/slow_clock
 
-q() { ctl 1 "$@"; }
-
 # Starts a replica with a history on /config, and makes the local directory $T/new.
 start()
 {

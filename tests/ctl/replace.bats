@@ -12,10 +12,9 @@ load ../lib/blocks
 
 ETC=/etc/quorumfs
 
-q() { on_host "$1" quorumctl "${@:2}" 3>&- 8>&-; }
-works() { gives '.health.state == "works"' q "$1" --json status; }
-has_voters() { gives "[.[] | select(.voter) | .address] | join(\" \") == \"$2\"" q "$1" --json members; }
-has_keys() { gives "map(.name) | sort | join(\" \") == \"$2\"" q "$1" --json key ls; }
+works() { gives '.health.state == "works"' ctl_on "$1" --json status; }
+has_voters() { gives "[.[] | select(.voter) | .address] | join(\" \") == \"$2\"" ctl_on "$1" --json members; }
+has_keys() { gives "map(.name) | sort | join(\" \") == \"$2\"" ctl_on "$1" --json key ls; }
 
 start()
 {
@@ -25,8 +24,8 @@ start()
     done
     HOSTS_ARE='host1 host2 host3'
     first_host_begins
-    q 2 setup host1 host2 host3 <<<"$CODE"
-    q 3 setup host1 host2 host3 <<<"$CODE"
+    ctl_on 2 setup host1 host2 host3 <<<"$CODE"
+    ctl_on 3 setup host1 host2 host3 <<<"$CODE"
     wait "$FIRST"
     wait_for 60 works 1
 }
@@ -35,7 +34,7 @@ start()
 join_without_systemd()
 {
     on_host "$1" rm -rf /run/systemd
-    q "$1" join "${@:2}"
+    ctl_on "$1" join "${@:2}"
 }
 
 # The host answers no packet, as after a power failure.
@@ -46,7 +45,7 @@ host_dies()
     unset "HOST[$1]"
 }
 
-is_offline() { gives "any(.hosts[]; .name == \"host$2\" and .connected) | not" q "$1" --json hosts; }
+is_offline() { gives "any(.hosts[]; .name == \"host$2\" and .connected) | not" ctl_on "$1" --json hosts; }
 
 # guide BLOCK NEW OLD: sets the array COMMAND to the guide's command for these hosts.
 guide()
@@ -113,7 +112,7 @@ remembers() { on_host 7 sh -c "grep -q host$1: /var/lib/quorumfs-members/*"; }
     for i in 1 2 3; do
         join_without_systemd "$i" host1,host2,host3 /srv/q
     done
-    q 1 key add host7 | join_without_systemd 7 --key - host1,host2,host3 /srv/q
+    ctl_on 1 key add host7 | join_without_systemd 7 --key - host1,host2,host3 /srv/q
     files=$(on_host 7 grep -r '' $ETC)
     on_host 7 sh -ec 'i=0; until [ -e /run/stop ]; do i=$((i + 1)); echo $i >/srv/q/file$i; sync /srv/q/file$i
         echo $i >/run/written; sleep 0.1; done # pace' 3>&- 8>&- &
@@ -125,7 +124,7 @@ remembers() { on_host 7 sh -c "grep -q host$1: /var/lib/quorumfs-members/*"; }
     for round in '4 3 1 host1,host2' '5 2 1 host1,host4' '6 1 4 host4,host5'; do
         read -r new old survivor SURVIVORS <<<"$round"
         host_dies "$old"
-        wait_for 60 gives "any(.[]; .address == \"host$old:2888\" and .connected) | not" q "$survivor" --json members
+        wait_for 60 gives "any(.[]; .address == \"host$old:2888\" and .connected) | not" ctl_on "$survivor" --json members
         wait_for 40 is_offline "$survivor" "$old"
         kill_setup_halfway "$new" "$old" "$survivor"
         replace "$new" "$old" "$survivor"
@@ -141,7 +140,7 @@ remembers() { on_host 7 sh -c "grep -q host$1: /var/lib/quorumfs-members/*"; }
     on_host 7 umount /srv/q
     wait_for 30 not on_host 7 pidof quorumfs
     written=$(on_host 7 cat /run/written)
-    prints "$written" q 7 get "/file$written"
+    prints "$written" ctl_on 7 get "/file$written"
     on_host 7 quorumfs --file $ETC/mounts/q -o protect 3>&- 8>&-
     [ "$(on_host 7 sh -c 'cat /srv/q/file*' | sort -n)" = "$(seq "$written")" ]
     [ "$(on_host 7 grep -r '' $ETC)" = "$files" ]
@@ -152,28 +151,28 @@ remembers() { on_host 7 sh -c "grep -q host$1: /var/lib/quorumfs-members/*"; }
     wait_for 30 not on_host 4 pidof quorumd
     on_host 4 rm -r /var/lib/quorumfs
     on_host 4 systemctl --no-block enable --now quorumd 3>&- 8>&-
-    wait_for 60 prints "$written" q 4 get "/file$written"
+    wait_for 60 prints "$written" ctl_on 4 get "/file$written"
 }
 
 @test "a fourth server inherits the settings, and mistakes change nothing" {
     start
     on_host 1 sed -i '1a Audit_Path = "/a #b"\nhttp = 0.0.0.0:9090\nadvertise = host1' $ETC/quorumd.conf
-    fails 2 '*only the name of this host*' q 4 setup --add host1 host4
-    fails 1 '*host1 runs its replica already*setup --add host4*' q 4 setup host1 host2 host4 </dev/null
-    fails 2 '*on the host of a replica*' q 7 members add host4
-    fails 2 '*only with add HOST*' q 1 members remove 3 --replace host3
-    fails 1 '*setup --add host4` must be running*' q 1 members add host4 <<<AAAA-BBBB-CCCC-DDDD
+    fails 2 '*only the name of this host*' ctl_on 4 setup --add host1 host4
+    fails 1 '*host1 runs its replica already*setup --add host4*' ctl_on 4 setup host1 host2 host4 </dev/null
+    fails 2 '*on the host of a replica*' ctl_on 7 members add host4
+    fails 2 '*only with add HOST*' ctl_on 1 members remove 3 --replace host3
+    fails 1 '*setup --add host4` must be running*' ctl_on 1 members add host4 <<<AAAA-BBBB-CCCC-DDDD
     new_host_begins 4 quorumctl setup --add host4
-    fails 1 '*not the one that host4 shows*' q 1 members add host4 --replace host3 <<<AAAA-BBBB-CCCC-DDDD
-    fails 1 '*no member has the address host9*' q 1 members add host4 --replace host9 <<<"$CODE"
-    gives 'length == 3' q 1 --json members
-    q 1 members add host4 <<<"$CODE"
+    fails 1 '*not the one that host4 shows*' ctl_on 1 members add host4 --replace host3 <<<AAAA-BBBB-CCCC-DDDD
+    fails 1 '*no member has the address host9*' ctl_on 1 members add host4 --replace host9 <<<"$CODE"
+    gives 'length == 3' ctl_on 1 --json members
+    ctl_on 1 members add host4 <<<"$CODE"
     wait "$WAITING"
     has_voters 1 'host1:2888 host2:2888 host3:2888 host4:2888'
     prints '*audit_path = "/a #b"*http = 0.0.0.0:9090*' on_host 4 cat $ETC/quorumd.conf
     not on_host 4 grep advertise $ETC/quorumd.conf
     prints $'600\n644' on_host 4 stat -c %a $ETC/peer.key $ETC/quorumd.conf
-    run -0 q 1 setup host1 host2 host3
+    run -0 ctl_on 1 setup host1 host2 host3
     [[ $output == *'setup --add'* && $output != *stop* ]]
 }
 
@@ -184,7 +183,7 @@ remembers() { on_host 7 sh -c "grep -q host$1: /var/lib/quorumfs-members/*"; }
     for member in 1 2; do
         new=$((member + 3))
         new_host_begins "$new" quorumctl setup --add "host$new"
-        q "$member" members add "host$new" <<<"$CODE"
+        ctl_on "$member" members add "host$new" <<<"$CODE"
         wait "$WAITING"
         on_host "$new" grep D/InIHSb7 $ETC/quorumd.conf
         prints 600 on_host "$new" stat -c %a $ETC/quorumd.conf
@@ -195,44 +194,44 @@ remembers() { on_host 7 sh -c "grep -q host$1: /var/lib/quorumfs-members/*"; }
     start
     on_host 1 sed -i 's/^listen = .*/listen = host1:2181/; 1a plain = everywhere' $ETC/quorumd.conf
     new_host_begins 4 quorumctl setup --add host4
-    fails 0 "*does not get 'plain = everywhere'*" q 1 members add host4 <<<"$CODE"
+    fails 0 "*does not get 'plain = everywhere'*" ctl_on 1 members add host4 <<<"$CODE"
     wait "$WAITING"
-    not q 7 --server host4 --timeout 2 ls /
+    not ctl_on 7 --server host4 --timeout 2 ls /
 
     on_host 2 sed -i 's/^listen = .*/listen = *:2181/; 1a plain = everywhere' $ETC/quorumd.conf
     new_host_begins 5 quorumctl setup --add host5
-    q 2 members add host5 <<<"$CODE"
+    ctl_on 2 members add host5 <<<"$CODE"
     wait "$WAITING"
-    q 7 --server host5 ls /
+    ctl_on 7 --server host5 ls /
 }
 
 @test "a running server hands over to a new one and keeps its key, and a reinstalled one keeps its name" {
     start
     join_without_systemd 1 host1,host2,host3 /srv/q
-    q 2 join host1,host2,host3
-    q 3 join host1,host2,host3
-    q 1 create /conf v1
-    q 1 key add host7 | q 7 join --key - host1
+    ctl_on 2 join host1,host2,host3
+    ctl_on 3 join host1,host2,host3
+    ctl_on 1 create /conf v1
+    ctl_on 1 key add host7 | ctl_on 7 join --key - host1
     on_host 7 quorumctl watch /conf --exec true 3>&- 8>&- &
     wait_for 30 remembers 2
     new_host_begins 4 quorumctl setup --add --small host4 host4
-    fails 0 '*key of host1 stays valid*quorumctl key rm host1*' q 1 members add host4 --replace host1 <<<"$CODE"
+    fails 0 '*key of host1 stays valid*quorumctl key rm host1*' ctl_on 1 members add host4 --replace host1 <<<"$CODE"
     wait_for 60 has_voters 2 'host2:2888 host3:2888 host4:2888'
     on_host 4 grep -x 'listen = none' $ETC/quorumd.conf
     on_host 1 sh -c 'echo kept >/srv/q/file'
-    prints v1 q 7 get /conf # through the members that its agent has learned
+    prints v1 ctl_on 7 get /conf # through the members that its agent has learned
 
     on_host 3 sh -c 'kill -9 "$(pidof quorumd)"'
     wait_for 30 not on_host 3 pidof quorumd
     on_host 3 rm -r $ETC
-    fails 1 '*has the data of an earlier replica*' q 3 setup --add host3
+    fails 1 '*has the data of an earlier replica*' ctl_on 3 setup --add host3
     on_host 3 rm -r /var/lib/quorumfs
     new_host_begins 3 quorumctl setup --add host3
-    fails 1 '*member 3 has this address*--replace host3*' q 2 members add host3 <<<"$CODE"
-    prints '*Removed the key host3*' q 2 members add host3 --replace host3 <<<"$CODE"
-    q 3 join host2,host3
-    q 2 members add host3 --replace host3 </dev/null
-    gives 'map(.id) == [2, 4, 5]' q 2 --json members
+    fails 1 '*member 3 has this address*--replace host3*' ctl_on 2 members add host3 <<<"$CODE"
+    prints '*Removed the key host3*' ctl_on 2 members add host3 --replace host3 <<<"$CODE"
+    ctl_on 3 join host2,host3
+    ctl_on 2 members add host3 --replace host3 </dev/null
+    gives 'map(.id) == [2, 4, 5]' ctl_on 2 --json members
     has_keys 2 'host1 host2 host3 host7'
-    fails 0 '*key of host3 stays valid*' q 2 members remove 5
+    fails 0 '*key of host3 stays valid*' ctl_on 2 members remove 5
 }

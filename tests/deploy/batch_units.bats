@@ -12,8 +12,6 @@ load ../lib/packages
 load ../lib/podman
 load ../lib/machines
 
-q() { at 1 quorumctl "$@"; }
-
 prepare_service()
 {
     on_disk "$1" <<'SCRIPT'
@@ -51,22 +49,22 @@ systemctl enable quorumd
 SCRIPT
     done
     boot 1 2 3 4
-    wait_for 120 q create --dir /config
-    wait_for 20 q history --keep 30d /config
-    q deploy --no-hosts /srv/app /config/app
-    q key add hosts --read-only --path /config/app >"$T/host.key"
+    wait_for 120 at 1 quorumctl create --dir /config
+    wait_for 20 at 1 quorumctl history --keep 30d /config
+    at 1 quorumctl deploy --no-hosts /srv/app /config/app
+    at 1 quorumctl key add hosts --read-only --path /config/app >"$T/host.key"
     for i in 1 2 3 4; do
         wait_for 120 at $i test -e /run/up
         at $i sh -ec 'umask 077; cat >/etc/quorumfs/host.key; systemctl enable --now quorumfs-watch@app' <"$T/host.key"
     done
-    q rollout wait -w 60 -n 4 /config/app
-    read -r FIRST SECOND THIRD _ < <(q --json deploy -n --batch 1 /srv/app /config/app | jq -r '.hosts | sort_by(.batch)[].host[1:]' | xargs)
+    at 1 quorumctl rollout wait -w 60 -n 4 /config/app
+    read -r FIRST SECOND THIRD _ < <(at 1 quorumctl --json deploy -n --batch 1 /srv/app /config/app | jq -r '.hosts | sort_by(.batch)[].host[1:]' | xargs)
     if [ -n "${OLD_BIN:-}" ]; then
         at "$SECOND" sh -ec 'cat >/srv/quorumctl; chmod 755 /srv/quorumctl
             systemctl cat quorumfs-watch@app | sed "/^ExecStart=/s,[a-z/]*quorumctl,/srv/quorumctl," >/srv/unit
             mv /srv/unit /etc/systemd/system/quorumfs-watch@app.service; systemctl daemon-reload; systemctl restart quorumfs-watch@app
             systemctl show -p ExecStart quorumfs-watch@app | grep /srv/quorumctl' <"$OLD_BIN/quorumctl"
-        q rollout wait -w 60 -n 4 /config/app
+        at 1 quorumctl rollout wait -w 60 -n 4 /config/app
     fi
     on_all truncate -s 0 /srv/downs
 }
@@ -98,9 +96,9 @@ finish_restart()
 kill_leader()
 {
     local leader
-    leader=$(q --json status | jq .leader)
+    leader=$(at 1 quorumctl --json status | jq .leader)
     if [ "$leader" = 1 ]; then
-        q members transfer 2
+        at 1 quorumctl members transfer 2
         leader=2
     fi
     at "$leader" systemctl kill --signal KILL quorumd
@@ -135,10 +133,10 @@ kill_leader()
     has_loaded "$FIRST" v1 v2 v3 v1
     has_loaded "$SECOND" v1 v2 v3 v1
     has_loaded "$THIRD" v1 v3 v1
-    q rollout wait -w 60 -n 4 /config/app
+    at 1 quorumctl rollout wait -w 60 -n 4 /config/app
 }
 
-has_health() { gives ".hosts[] | select(.host == \"m$1\") | .health == \"$2\"" q --json rollout status --long /config/app; }
+has_health() { gives ".hosts[] | select(.host == \"m$1\") | .health == \"$2\"" at 1 quorumctl --json rollout status --long /config/app; }
 
 # start_slowly COMMAND...: the first host's service needs so long after this command that its health check fails.
 start_slowly()

@@ -12,8 +12,6 @@ load ../lib/packages
 load ../lib/podman
 load ../lib/machines
 
-q() { at 1 quorumctl "$@"; }
-
 setup_file()
 {
     machines_setup
@@ -33,13 +31,13 @@ SCRIPT
     [ -z "${OLD_BIN:-}" ] || on_host cp "$OLD_BIN/quorumctl" /mnt/2/usr/bin/quorumctl
     on_disk 1 <<<'cp -a /etc/app /srv/app'
     boot_with_replica
-    q deploy --no-hosts /srv/app /config/app
-    q key add hosts --read-only --path /config/app >"$T/host.key"
+    at 1 quorumctl deploy --no-hosts /srv/app /config/app
+    at 1 quorumctl key add hosts --read-only --path /config/app >"$T/host.key"
     for i in 1 2 3; do
         wait_for 120 has_booted $i
         at $i sh -ec 'umask 077; cat >/etc/quorumfs/host.key; systemctl start app; systemctl start quorumfs-watch@app' <"$T/host.key"
     done
-    q rollout wait -w 60 -n 3 /config/app
+    at 1 quorumctl rollout wait -w 60 -n 3 /config/app
 }
 
 teardown_file() { machines_teardown; }
@@ -48,7 +46,7 @@ on_all() { at 1 "$@" && at 2 "$@" && at 3 "$@"; }
 setup() { on_all truncate -s 0 /run/downs; }
 teardown() { [ -n "${BATS_TEST_COMPLETED:-}" ] || on_all journalctl --no-pager --lines 30; }
 
-last_host() { q --json deploy --dry-run --canary "$1" --stages 2 /srv/app /config/app | jq -r '.hosts[] | select(.stage == 3).host'; }
+last_host() { at 1 quorumctl --json deploy --dry-run --canary "$1" --stages 2 /srv/app /config/app | jq -r '.hosts[] | select(.stage == 3).host'; }
 
 # has_restarted COUNT: the services have restarted so often, never two at once, and run v1 again.
 has_restarted()
@@ -60,7 +58,7 @@ has_restarted()
 
 @test "after the last host has failed its check, the others restart one at a time" {
     at 1 tee /srv/app/conf <<<"not-$(last_host m2)"
-    fails 3 '*Rolled back*' q deploy -w 90 --canary m2 --stages 2 /srv/app /config/app
+    fails 3 '*Rolled back*' at 1 quorumctl deploy -w 90 --canary m2 --stages 2 /srv/app /config/app
     has_restarted 4
 }
 

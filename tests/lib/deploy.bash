@@ -5,8 +5,6 @@
 
 load ../lib/cluster
 
-q() { ctl 1 "$@"; }
-
 setup()
 {
     ensemble_setup

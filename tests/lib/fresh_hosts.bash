@@ -60,6 +60,9 @@ on_host()
     PATH=$T/bin:$PATH ${AS:-} nsenter --target "$pid" --net --mount --uts --pid ${AS:+--no-fork} "${@:2}"
 }
 
+# ctl_on I COMMAND...: quorumctl on host I, with the servers and the key of that host.
+ctl_on() { on_host "$1" quorumctl "${@:2}" 3>&- 8>&-; }
+
 # Starts setup on host 1, waits until it prints its code, and sets $CODE.
 first_host_begins()
 {
