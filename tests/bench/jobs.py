@@ -10,7 +10,7 @@ import time
 from jobs_clients import (CLOSE, EPHEMERAL, ETCD, LIBC, OURS, SEQUENTIAL, SYSTEMS, ZK_SYSTEMS, Etcd, T, Zk, b64, children,
                           cpu_of, create, etcdctl, mount, multi, quorumctl, row, run, running, sync_mounts, wait_until)
 from jobs_events import IN_CLOSE_WRITE, by_etcd_watch, by_inotify, by_zookeeper_watch, new_file, rename_over, rewrite
-from jobs_locks import command, contend, etcd_lock, flock, mkdir, play, recipe, wear
+from jobs_locks import command, contend, etcd_lock, flock, mkdir, recipe, run_contenders, wear
 from jobs_readers import compare_builds, compare_readers, compare_writers, mounted
 
 AGE = int(os.environ.get('AGE', 1000000))
@@ -243,7 +243,7 @@ def wear_all():
             deploy('--no-hosts')
     flocks = 0
     while flocks < AGE // 50:
-        flocks += play(flock, 1)[0]
+        flocks += run_contenders(flock, 1)[0]
     wear(OURS, '/queue', AGE, backlog=AGE * 2 // 5, flags=0)
     wear(OURS, '/recipe', AGE)
     print(f'After {AGE:,} holders, queue items and sessions, {flocks:,} handovers of flock and {AGE // 1000:,} deploys')
@@ -279,7 +279,7 @@ def prepare():
 def warm_zookeeper():
     if zookeeper := SYSTEMS.get('zookeeper'):  # A cold Java is half as fast.
         wear(zookeeper, '/warm', 60000)
-        play(recipe(zookeeper, '/warm'), 20)
+        run_contenders(recipe(zookeeper, '/warm'), 20)
 
 
 def main(names):

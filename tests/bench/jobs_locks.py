@@ -12,7 +12,7 @@ CONTENDERS = int(os.environ.get('CONTENDERS', 6))
 NAME_BYTES = len('lock-0000000000')
 
 
-def play(lock, seconds):
+def run_contenders(lock, seconds):
     """Returns the changes of the holder, how often each contender has held the lock, and the duration."""
     holds = multiprocessing.RawArray('q', CONTENDERS)
     holder, handovers = multiprocessing.RawValue('q'), multiprocessing.RawValue('q')
@@ -36,7 +36,7 @@ def play(lock, seconds):
 
 def contend(system, job, lock):
     before = system.cpu()
-    handovers, holds, seconds = play(lock, ROUND_S)
+    handovers, holds, seconds = run_contenders(lock, ROUND_S)
     result = f'{handovers / seconds:5.0f} handovers/s, smallest share {100 * min(holds) / sum(holds):2.0f} %'
     return row(system, job, result, (system.cpu() - before) / sum(holds))
 

@@ -93,7 +93,7 @@ def report(trouble, tool, pairs):
           f'beats_beside_max={max(beside, default=0)} stopped={sum(not first.runs() for first, _ in pairs)} successors={len(beside)}')
 
 
-def play(site, trouble):
+def measure_trouble(site, trouble):
     locks = [(tool, f'{trouble.__name__}-{tool}-{number}') for tool in TOOLS for number in range(JOBS)]
     firsts = [Job(tool, site.far, lock) for tool, lock in locks]
     wait_until(lambda: all(job.beats() for job in firsts), 'all jobs run')
@@ -113,7 +113,7 @@ def main():
     os.chdir(T)
     site = Site()
     for trouble in cut, pause, kill, outage:
-        play(site, trouble)
+        measure_trouble(site, trouble)
 
 
 main()

@@ -24,8 +24,8 @@ start_clients()
 # Sets STATES, with a letter for each server.
 read_states() { echo >&"${CURATOR[1]}" && read -r -t 180 -u "${CURATOR[0]}" STATES; }
 
-# play TROUBLE SECONDS SERVERS: sets RESULT.
-play()
+# states_after TROUBLE SECONDS SERVERS: sets RESULT.
+states_after()
 {
     # A renewal of the sessions can take 0.6 s. Two cuts without one between them are one long cut.
     pause 1 # duration: of the calm between two troubles
@@ -49,7 +49,7 @@ play()
     start_clients
     read_states
     while read -r -u 7 trouble seconds whom 'expected[zookeeper]' 'expected[quorumfs]' _; do
-        play "$trouble" "$seconds" "$whom"
+        states_after "$trouble" "$seconds" "$whom"
         echo "$trouble $seconds $whom: $RESULT, expected ${expected[$KIND]}"
         # shellcheck disable=SC2053 # ? is a wildcard
         [[ $RESULT != *L* && $RESULT == ${expected[$KIND]} ]] || wrong=$((wrong + 1))

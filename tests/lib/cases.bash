@@ -14,11 +14,11 @@ setup()
 
 teardown() { ensemble_teardown; }
 
-# play CASE
+# play CASE: kills the case after CASE_SECONDS.
 play()
 {
     write_configs 1
     # shellcheck disable=SC2016 # to be expanded by the inner shell, which is process 1 and collects the orphans
-    T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../promises:$BATS_TEST_DIRNAME/../lib timeout -s KILL $((90 * ${SLOWNESS:-1})) \
+    T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../promises:$BATS_TEST_DIRNAME/../lib timeout -s KILL "${CASE_SECONDS:-$((90 * ${SLOWNESS:-1}))}" \
         unshare --pid --fork --mount-proc --kill-child setsid sh -c '"$@"; exit' sh python3 -B "$BATS_TEST_DIRNAME/$CASES" "$1" 3>&- 8>&-
 }

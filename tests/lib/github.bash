@@ -5,7 +5,7 @@
 # The release is the directory $T/release (gh.sh). The registry listens on the loopback of the container host, which has no
 # other network.
 #
-#   use_github 1.2.3;  start_container_host;  start_registry;  play publish
+#   use_github 1.2.3;  start_container_host;  start_registry;  run_job publish
 
 WORKFLOW=$SOURCES/.github/workflows/release.yml
 REGISTRY=127.0.0.1:5000
@@ -38,9 +38,9 @@ start_registry()
     wait_for 30 ask_registry ''
 }
 
-# play JOB [OPTION...]: plays a job with workflow.py, on a new runner that has the programs of this machine. Its /var/lib is an
+# run_job JOB [OPTION...]: runs a job with workflow.py, on a new runner that has the programs of this machine. Its /var/lib is an
 # overlay, as in a container, if ON_OVERLAY is set.
-play()
+run_job()
 {
     # shellcheck disable=SC2016 # to be expanded by the inner shell
     on_host unshare --mount bash -ec '

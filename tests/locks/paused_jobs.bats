@@ -2,25 +2,17 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # What a pause leaves of a job's calls and time limits (docs/reference/locks.md, "Pausing jobs").
-# Each case of paused_jobs.py runs in a pid namespace of its own, so no signal can reach another process.
 
-load ../lib/ensemble
+load ../lib/cases
+
+# shellcheck disable=SC2034 # for cases.bash
+CASES=paused_jobs.py CASE_SECONDS=150
 
 setup()
 {
     needs_fuse
     needs_root
     ensemble_setup
-}
-
-teardown() { ensemble_teardown; }
-
-play()
-{
-    write_configs 1
-    # shellcheck disable=SC2016 # to be expanded by the inner shell, which is process 1 and collects the orphans
-    T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../promises:$BATS_TEST_DIRNAME/../lib timeout -s KILL 150 \
-        unshare --pid --fork --mount-proc --kill-child setsid sh -c '"$@"; exit' sh python3 -B "$BATS_TEST_DIRNAME/paused_jobs.py" "$1" 3>&- 8>&-
 }
 
 # bats file_tags=large

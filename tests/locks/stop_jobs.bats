@@ -2,25 +2,17 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Which job gets which signal (docs/reference/locks.md, "Stopping jobs"). tests/promises proves that jobs do not overlap.
-# Each case of stop_jobs.py runs in a pid namespace of its own, so no signal can reach another process.
 
-load ../lib/ensemble
+load ../lib/cases
+
+# shellcheck disable=SC2034 # for cases.bash
+CASES=stop_jobs.py CASE_SECONDS=$((600 * ${SLOWNESS:-1}))
 
 setup()
 {
     needs_fuse
     ensemble_setup
-}
-
-teardown() { ensemble_teardown; }
-
-play()
-{
-    write_configs 1
     chmod 755 "$T"
-    # shellcheck disable=SC2016 # to be expanded by the inner shell, which is process 1 and collects the orphans
-    T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../promises:$BATS_TEST_DIRNAME/../lib unshare --pid --fork --mount-proc --kill-child \
-        setsid sh -c '"$@"; exit' sh python3 -B "$BATS_TEST_DIRNAME/stop_jobs.py" "$1" 3>&- 8>&-
 }
 
 @test "a cut pauses the holders of locks, a crash ends them, and no other process notices" {
@@ -143,7 +135,7 @@ enter()
 {
     local script pid
     script=$(<"$T/enter")
-    pid=$(pgrep -x -P "$1" unshare)
+    pid=$(pgrep -x -P "$(pgrep -x -P "$1" timeout)" unshare)
     exec nsenter --no-fork --mount="/proc/$pid/ns/mnt" --pid="/proc/$pid/ns/pid_for_children" setsid -fw bash -c "$script"
 }
 

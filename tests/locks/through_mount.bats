@@ -2,26 +2,18 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # quorumctl lock, once and elect in the session of a mount (docs/reference/locks.md, "With a path in a mount").
-# Each case of through_mount.py runs in a pid namespace of its own, so no signal can reach another process.
 
-load ../lib/ensemble
+load ../lib/cases
+
+# shellcheck disable=SC2034 # for cases.bash
+CASES=through_mount.py CASE_SECONDS=150
 
 setup()
 {
     needs_fuse
     needs_root
     ensemble_setup
-}
-
-teardown() { ensemble_teardown; }
-
-play()
-{
-    write_configs 1
     chmod 755 "$T"
-    # shellcheck disable=SC2016 # to be expanded by the inner shell, which is process 1 and collects the orphans
-    T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../promises:$BATS_TEST_DIRNAME/../lib timeout -s KILL 150 \
-        unshare --pid --fork --mount-proc --kill-child setsid sh -c '"$@"; exit' sh python3 -B "$BATS_TEST_DIRNAME/through_mount.py" "$1" 3>&- 8>&-
 }
 
 @test "each kind of lock is in the session of its mount, also with --mount, unless that cannot guard the job or does not show the path" {

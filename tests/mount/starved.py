@@ -62,7 +62,7 @@ def expect_no_pause(top: str) -> None:
     assert results[-1][1] == 0, top
 
 
-def play(top: str, is_dir: bool, steps: list[Callable[[], object]]) -> None:
+def check_steps(top: str, is_dir: bool, steps: list[Callable[[], object]]) -> None:
     with starved_borrower(top, is_dir):
         os.chdir(f'{A}/{top}')
         for step in steps:
@@ -72,12 +72,12 @@ def play(top: str, is_dir: bool, steps: list[Callable[[], object]]) -> None:
 
 def changes() -> None:
     for is_dir in True, False:
-        play(f'mode{is_dir}', is_dir, [lambda: os.chmod('name', 0o700), lambda: os.chmod('name', 0o500)])
-        play(f'moves{is_dir}', is_dir, [lambda: os.rename('name', 'new'), lambda: os.rename('new', 'sub/new'),
-                                        lambda: (os.rename('sub/new', 'name'), os.rename('name', 'new'))])
-        play(f'exchanges{is_dir}', is_dir, [lambda: exchange('name', 'other'), lambda: exchange('name', 'other')])
-    play('removal', False, [lambda: (os.rename('name', 'new'), os.unlink('new'))])
-    play('links', False, [lambda: (os.link('name', 'new'), os.unlink('new')), lambda: (os.link('name', 'new'), os.unlink('name'))])
+        check_steps(f'mode{is_dir}', is_dir, [lambda: os.chmod('name', 0o700), lambda: os.chmod('name', 0o500)])
+        check_steps(f'moves{is_dir}', is_dir, [lambda: os.rename('name', 'new'), lambda: os.rename('new', 'sub/new'),
+                                               lambda: (os.rename('sub/new', 'name'), os.rename('name', 'new'))])
+        check_steps(f'exchanges{is_dir}', is_dir, [lambda: exchange('name', 'other'), lambda: exchange('name', 'other')])
+    check_steps('removal', False, [lambda: (os.rename('name', 'new'), os.unlink('new'))])
+    check_steps('links', False, [lambda: (os.link('name', 'new'), os.unlink('new')), lambda: (os.link('name', 'new'), os.unlink('name'))])
 
 
 def gap() -> None:
@@ -89,9 +89,9 @@ def gap() -> None:
             function(*arguments)
         return step
 
-    play('inside', True, [missed(write, 'name/file', 'x')])
-    play('beside', False, [missed(write, 'new', 'x')])
-    play('removal', False, [missed(os.unlink, 'name')])
+    check_steps('inside', True, [missed(write, 'name/file', 'x')])
+    check_steps('beside', False, [missed(write, 'new', 'x')])
+    check_steps('removal', False, [missed(os.unlink, 'name')])
 
 
 {'changes': changes, 'gap': gap}[ARGS[0]]()

@@ -19,7 +19,7 @@ build_small_images()
 tar -c -C /etc debian_version | podman import --quiet --arch "${3#ARCH=}" - localhost/quorumfs
 SCRIPT
     chmod +x "$T/bin/make"
-    ON_OVERLAY=1 play build --only 'Build the container images'
+    ON_OVERLAY=1 run_job build --only 'Build the container images'
     mv "$T/build/build/dist" "$T/artifacts/release"
     echo notes >"$T/artifacts/release/notes.md"
 }
@@ -32,12 +32,12 @@ SCRIPT
     prints 'SHA256SUMS*quorumfs-1.2.3-image-amd64.tar.gz*quorumfs-1.2.3-image-arm64.tar.gz' \
         env LC_ALL=C ls "$T/artifacts/release/dist"
 
-    run -1 play publish
+    run -1 run_job publish
     [[ $output == *'== Push the image'*'connection refused'* ]]
     prints draft cat "$T/release/state"
 
     start_registry
-    play publish
+    run_job publish
     is_published
     end_container_host
 }

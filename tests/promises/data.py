@@ -260,7 +260,7 @@ def start_jobs(world, hosts, path, random):
     return [Job(host, f'{path}/{name}', name, *plan) for host, name, *plan in plans]
 
 
-def play(world, path, random, troubles):
+def try_writers(world, path, random, troubles):
     journal.note('scene', f'data: {"+".join(troubles)}')
     world.troubles.update(f'data.{name}' for name in troubles)
     path = f'{path}/{next(PLAYS)}'
@@ -312,7 +312,7 @@ def hosts_of_writers_fail(world, path, random):
         plays += [random.sample(list(TROUBLES), 2) for _ in range(4)] + [[name] for name in mild]
     named = [words.split('+') for words in os.environ.get('DATA_TROUBLES', '').split()]
     for troubles in named or random.sample(plays, len(plays)):
-        play(world, path, random, troubles)
+        try_writers(world, path, random, troubles)
 
 
 SCENES = [scripts_meet_troubles, hosts_of_writers_fail]

@@ -274,7 +274,7 @@ RIVALRIES = [cut_with_late_rival, cut_with_early_rival]
 TROUBLES = [*RIVALRIES, outage, cut_without_rival, cut_around_timeout]
 
 
-def play(world, path, trouble, random):
+def try_holders(world, path, trouble, random):
     journal.note('scene', trouble.__name__)
     scene = Scene(world, f'{path}/{trouble.__name__}', random, trouble in RIVALRIES)
     trouble(scene)
@@ -296,7 +296,7 @@ def play(world, path, trouble, random):
 
 def holders_meet_trouble(world, path, random):
     for trouble in TROUBLES:
-        play(world, path, trouble, random)
+        try_holders(world, path, trouble, random)
 
 
 SCENES = [holders_meet_trouble]

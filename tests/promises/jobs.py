@@ -202,7 +202,7 @@ def again_and_again(script):
     return f"while :; do [ -d \"${{LOCK%/*}}\" ] && WORK=${{WORK/echo /echo $((++run))-}} setsid -w bash -c '{quoted}'; sleep 0.1; done"
 
 
-def play(world, path, random, trouble):
+def try_jobs(world, path, random, trouble):
     journal.note('scene', f'jobs: {trouble.__name__}')
     world.troubles[f'jobs.{trouble.__name__}'] += 1
     first, second = (world.host(name, random.randint(1, 3), OPTIONS, is_remote=True) for name in ('first', 'second'))
@@ -242,7 +242,7 @@ def play(world, path, random, trouble):
 def host_of_jobs_fails(world, path, random):
     """JOB_TROUBLES says how many different troubles the scene has."""
     for trouble in random.sample(TROUBLES, int(os.environ.get('JOB_TROUBLES', 1))):
-        play(world, path, random, trouble)
+        try_jobs(world, path, random, trouble)
 
 
 SCENES = [host_of_jobs_fails]

@@ -198,7 +198,7 @@ class Scene:
             process.join(PATIENCE)
 
 
-def play(world, path, trouble, random):
+def try_kept_writes(world, path, trouble, random):
     journal.note('scene', trouble.__name__)
     path = f'{path}/{trouble.__name__}'
     near = f'{world.near.root}/{path}'
@@ -243,7 +243,7 @@ def host_is_cut_off(world, path, random):
     else:
         troubles = random.choices(list(WEIGHTS), WEIGHTS.values())
     for trouble in troubles:
-        play(world, path, trouble, random)
+        try_kept_writes(world, path, trouble, random)
 
 
 SCENES = [host_is_cut_off]

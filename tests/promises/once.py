@@ -155,7 +155,7 @@ def full_disk(world, *_):
 TROUBLES = [cut, outage, crash_mount, freeze_mount, kill_callers, freeze_callers]
 
 
-def play(world, host, job, random, trouble):
+def try_callers(world, host, job, random, trouble):
     journal.note('scene', f'once: {trouble.__name__}')
     world.troubles[f'once.{trouble.__name__}'] += 1
     callers = []
@@ -192,7 +192,7 @@ def host_of_callers_fails(world, path, random):
     host = world.host('blind', 1, f'timeo=1,session_timeout={SESSION}', is_remote=True,
                       under=[] if ON_KERNEL else ['unshare', '--pid', '--fork', '--kill-child', *no_leak_check])
     for trouble in [*TROUBLES, full_disk] if HAS_ALL_TROUBLES else [random.choice(TROUBLES)]:
-        play(world, host, Job(f'{path}/{trouble.__name__}'), random, trouble)
+        try_callers(world, host, Job(f'{path}/{trouble.__name__}'), random, trouble)
     host.unmount()
 
 

@@ -28,7 +28,7 @@ keeps_promises()
         python3 -B "$BATS_TEST_DIRNAME/run.py" "$SEED" "$PROMISE_SECONDS" ${SUBJECTS:-} 3>&- 8>&- >"$T/result"
 }
 
-play()
+expect_promises()
 {
     keeps_promises || { cat "$T/result"; false; }
     sed 's/^/# /' "$T/result" >&3
@@ -46,27 +46,27 @@ finds_plant()
 }
 
 @test "programs get the promises of the README while links, replicas and mounts fail" {
-    play
+    expect_promises
 }
 
 # bats test_tags=large
 @test "two jobs never run under one lock, in each kind of trouble" {
-    SUBJECTS=jobs JOB_TROUBLES=8 PROMISE_SECONDS=1 play
+    SUBJECTS=jobs JOB_TROUBLES=8 PROMISE_SECONDS=1 expect_promises
 }
 
 # bats test_tags=large
 @test "each tick runs once, or one of its callers fails, in each kind of trouble" {
-    SUBJECTS=once ONCE_TROUBLES=all PROMISE_SECONDS=1 play
+    SUBJECTS=once ONCE_TROUBLES=all PROMISE_SECONDS=1 expect_promises
 }
 
 # bats test_tags=large
 @test "nothing that a job wrote outlives its lock, and no write is lost without an error" {
-    SUBJECTS=data PROMISE_SECONDS=1 play
+    SUBJECTS=data PROMISE_SECONDS=1 expect_promises
 }
 
 # bats test_tags=large
 @test "they hold with the option name_cache" {
-    QUORUMFS_NAME_CACHE=eager PROMISE_SECONDS=20 play
+    QUORUMFS_NAME_CACHE=eager PROMISE_SECONDS=20 expect_promises
 }
 
 # bats test_tags=large
@@ -76,7 +76,7 @@ finds_plant()
 
 # bats test_tags=large
 @test "each write is stored exactly once and none passes a lost lock, in each kind of outage and cut" {
-    SUBJECTS=kept KEPT_TROUBLES=all PROMISE_SECONDS=1 play
+    SUBJECTS=kept KEPT_TROUBLES=all PROMISE_SECONDS=1 expect_promises
 }
 
 # bats test_tags=large
@@ -91,7 +91,7 @@ finds_plant()
 
 # bats test_tags=large
 @test "no marker passes the data of an exit and no change of a name runs twice, in each kind of trouble" {
-    SUBJECTS=arrivals ARRIVAL_TROUBLES=all PROMISE_SECONDS=1 play
+    SUBJECTS=arrivals ARRIVAL_TROUBLES=all PROMISE_SECONDS=1 expect_promises
 }
 
 # bats test_tags=large
@@ -106,7 +106,7 @@ finds_plant()
 
 # bats test_tags=large
 @test "SQLite and other holders go on after an outage or a cut, and do nothing beside a rival" {
-    SUBJECTS=holders PROMISE_SECONDS=1 play
+    SUBJECTS=holders PROMISE_SECONDS=1 expect_promises
 }
 
 # bats test_tags=large
@@ -126,22 +126,22 @@ finds_plant()
 
 # bats test_tags=large
 @test "they hold with the system calls of RHEL 8" {
-    KERNEL=rhel8 PROMISE_SECONDS=20 play
+    KERNEL=rhel8 PROMISE_SECONDS=20 expect_promises
 }
 
 # bats test_tags=large
 @test "they hold with the system calls of Linux 5.4" {
-    KERNEL=5.4 PROMISE_SECONDS=20 play
+    KERNEL=5.4 PROMISE_SECONDS=20 expect_promises
 }
 
 # The limit is too short for the subject whole_files on a busy machine.
 # bats test_tags=large
 @test "a file that is published in parts gives one CLOSE_WRITE, also across reloads and broken links" {
-    PUBLISH_AFTER=1 SUBJECTS='open_files watchers' PROMISE_SECONDS=10 play
+    PUBLISH_AFTER=1 SUBJECTS='open_files watchers' PROMISE_SECONDS=10 expect_promises
 }
 
 # The locks of the other subjects make most reloads wait.
 # bats test_tags=large
 @test "each version has one successful change, also across reloads and stalls" {
-    SUBJECTS=versions PROMISE_SECONDS=15 play
+    SUBJECTS=versions PROMISE_SECONDS=15 expect_promises
 }

@@ -199,7 +199,7 @@ def close_gate(name):
     return gate
 
 
-def play(world, path, random, trouble):
+def try_scripts(world, path, random, trouble):
     journal.note('scene', f'scripts: {trouble}')
     world.troubles[f'scripts.{trouble}'] += 1
     path = f'{path}/scripts{next(PLAYS)}'
@@ -239,7 +239,7 @@ def scripts_meet_troubles(world, path, random):
         write(f'{T}/commands/{name}', f'#!/bin/sh\n{text}\n'.encode())
         os.chmod(f'{T}/commands/{name}', 0o755)
     for trouble in os.environ.get('DATA_SCRIPT_TROUBLES', '').split() or random.sample(list(TROUBLES), len(TROUBLES)):
-        play(world, path, random, trouble)
+        try_scripts(world, path, random, trouble)
 
 
 SCENES = [scripts_meet_troubles]

@@ -104,7 +104,7 @@ expect_image()
         { tail -n 40 "$T/build.log" && false; }
     [ -z "${KEEP:-}" ] || cp -rT "$T/artifacts/release" "$KEEP"
     start_registry
-    play publish
+    run_job publish
     is_published
     grep -F "($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/v$VERSION/docs/using/upgrading.md#the-steps)" "$T/release/notes"
     expect_the_same_libraries
