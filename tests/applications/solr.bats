@@ -5,7 +5,7 @@
 
 load ../lib/stores
 
-JOB=(/usr/bin/python3 -u "$BATS_TEST_DIRNAME/solr_records.py")
+JOB=(/usr/bin/python3 -Bu "$BATS_TEST_DIRNAME/solr_records.py")
 
 upload_configuration()
 {

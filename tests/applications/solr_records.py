@@ -13,6 +13,9 @@ import time
 import urllib.parse
 import urllib.request
 
+sys.path.append(os.path.join(os.path.dirname(__file__), '..', 'lib'))
+from waiting import wait_until  # noqa: E402
+
 USER, PASSWORD = 'admin', 'secret'
 PORTS = (8981, 8982)
 PATIENCE_S = 240
@@ -38,17 +41,16 @@ def ask(port, path, body=None, **query):
         return json.load(answer)
 
 
-def wait_until(condition):
+def wait_for_solr(condition):
     """Solr refuses requests while a node has no session, or restarts."""
-    end = time.monotonic() + PATIENCE_S
-    while time.monotonic() < end:
+    def holds():
         try:
-            if condition():
-                return
+            return condition()
         except OSError as error:
             print('waiting:', error)
-        time.sleep(1)  # poll
-    sys.exit('timed out')
+            return False
+
+    wait_until(holds, seconds=PATIENCE_S, interval=1)
 
 
 def cluster(port):
@@ -61,7 +63,7 @@ def is_healthy(port):
 
 
 def wait_for_health():
-    wait_until(lambda: all(map(is_healthy, PORTS)))
+    wait_for_solr(lambda: all(map(is_healthy, PORTS)))
 
 
 def both_replicas_have(alias, count):
@@ -83,7 +85,7 @@ def verify(count):
     alias = f'alias{count}'
     ask(PORTS[0], 'admin/collections', action='CREATEALIAS', name=alias, collections='numbers')
     # A replica can count as active while it still recovers. A lost document never comes back.
-    wait_until(lambda: both_replicas_have(alias, count))
+    wait_for_solr(lambda: both_replicas_have(alias, count))
 
 
 def run():
@@ -91,7 +93,7 @@ def run():
     ask(PORTS[0], 'admin/collections', action='CREATE', name='numbers', numShards=1, replicationFactor=2,
         **{'collection.configName': 'numbers'})
     for number in itertools.count():
-        wait_until(lambda: ask(PORTS[number % 2], 'numbers/update', [{'id': str(number)}]))
+        wait_for_solr(lambda: ask(PORTS[number % 2], 'numbers/update', [{'id': str(number)}]))
         print('acknowledged', number)
         if os.path.exists('verify'):
             os.remove('verify')

@@ -3,19 +3,26 @@
 import base64
 import contextlib
 import ctypes
+import functools
 import http.client
 import json
 import os
 import socket
 import struct
 import subprocess
+import sys
 import time
 from pathlib import Path
+
+sys.path.append(os.path.join(os.path.dirname(__file__), '..', 'lib'))
+import waiting  # noqa: E402
 
 T = Path(os.environ['T'])
 LIBC = ctypes.CDLL(None)
 EPHEMERAL, SEQUENTIAL = 1, 2
 ANY_VERSION = struct.pack('>i', -1)
+
+wait_until = functools.partial(waiting.wait_until, seconds=120, interval=0.002)
 
 
 class System:
@@ -81,13 +88,6 @@ def running(commands):
             process.terminate()
         for process in processes:
             process.wait()
-
-
-def wait_until(is_done):
-    end = time.monotonic() + 120
-    while not is_done():
-        assert time.monotonic() < end, 'timed out'
-        time.sleep(0.002)  # poll
 
 
 # ---- ZooKeeper's protocol: a request is its type and its body ----

@@ -7,7 +7,7 @@ import statistics
 import sys
 import time
 
-from peers_systems import SERVER, WORK, Ceph, Gluster, Moosefs, Quorumfs, read, sh, together, until, write
+from peers_systems import SERVER, WORK, Ceph, Gluster, Moosefs, Quorumfs, read, sh, together, wait_until, write
 
 FILES = 1000
 LARGE_MIB = 50
@@ -71,7 +71,7 @@ class Jobs:
                 return read(f'{self.B}/{path}')
         content()
         self.ms('a new file is read on another host', lambda: (
-            write(f'{self.A}/{path}', 'text'), until(lambda: content() == b'text', 5, path, 0.0002)))
+            write(f'{self.A}/{path}', 'text'), wait_until(lambda: content() == b'text', seconds=5, interval=0.0002)))
 
     def small_files(self):
         self.ms(f'`tar x`, {FILES:,} files', lambda: sh(f'mkdir {self.A}/tree && tar xf {SOURCE}/tree.tar -C {self.A}/tree'))

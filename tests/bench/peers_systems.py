@@ -10,8 +10,12 @@ import re
 import signal
 import struct
 import subprocess
+import sys
 import time
 import uuid
+
+sys.path.append(os.path.join(os.path.dirname(__file__), '..', 'lib'))
+from waiting import wait_until  # noqa: E402
 
 BIN, WORK = os.environ['QUORUMFS_BIN'], os.environ['WORK']
 CABLE = os.environ['QUORUMFS_TESTS'] + '/bench/cable'
@@ -31,14 +35,6 @@ def sh(command, timeout=60):
     if child.returncode != 0:
         raise RuntimeError(f'{command}: {(err or out).strip()[-300:]}')
     return out
-
-
-def until(condition, seconds, what, pause=0.05):
-    end = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > end:
-            raise TimeoutError(what)
-        time.sleep(pause)
 
 
 def write(path, data):
@@ -117,7 +113,7 @@ class System:
     def mount(self, host):
         path = getattr(self, host)
         self.clients[host] = self.start(host, self.mount_command(host, path))
-        until(lambda: f' {path} '.encode() in read('/proc/self/mounts'), 30, f'mount {path}', 0.01)
+        wait_until(lambda: f' {path} '.encode() in read('/proc/self/mounts'), f'{path} is mounted', seconds=30, interval=0.01)
         sh(f'stat {path}; stat -f {path}', 30)
 
     def unmount(self, host):
@@ -186,7 +182,7 @@ class Quorumfs(System):
             self.start('S', f'{BIN}/quorumd --config {self.dir}/{n}.conf')
         for host in 'AB':
             add = f'{BIN}/quorumctl --server unix:/run/quorumd1.sock key add {host} >{self.dir}/{host}.key'
-            until(lambda: self.works('S', add), 40, 'a key')
+            wait_until(lambda: self.works('S', add), 'a key is added', seconds=40, interval=0.05)
             os.chmod(f'{self.dir}/{host}.key', 0o600)
 
     def mount_command(self, host, path):
@@ -205,7 +201,7 @@ class Gluster(System):
             os.makedirs(own)
             sh(f'mount --bind {own} {path}')
         self.start('S', 'glusterd --no-daemon')
-        until(lambda: self.works('S', 'gluster --mode=script volume list'), 40, 'glusterd', 0.3)
+        wait_until(lambda: self.works('S', 'gluster --mode=script volume list'), 'glusterd answers', seconds=40, interval=0.3)
         bricks = ' '.join(f'{SERVER}:{self.dir}/brick{n}' for n in range(3))
         self.run('S', f'gluster --mode=script volume create v replica 3 {bricks} force')
         self.run('S', 'gluster --mode=script volume start v')
@@ -227,7 +223,7 @@ class Moosefs(System):
         write(f'{self.dir}/master.cfg', f'{common}DATA_PATH = {self.dir}/master\n'
               f'EXPORTS_FILENAME = {self.dir}/exports\nTOPOLOGY_FILENAME = /dev/null\n')
         self.start('S', f'mfsmaster -f -c {self.dir}/master.cfg')
-        until(lambda: ':9420' in self.run('S', 'ss -ltn'), 30, 'mfsmaster')
+        wait_until(lambda: ':9420' in self.run('S', 'ss -ltn'), 'mfsmaster listens', seconds=30, interval=0.05)
         for n, address in enumerate(SERVERS):
             os.makedirs(f'{self.dir}/{n}/chunks')
             write(f'{self.dir}/{n}/disks', f'{self.dir}/{n}/chunks\n')
@@ -245,7 +241,7 @@ class Moosefs(System):
             path = f'{self.A}/probe{random.getrandbits(32)}'
             write(path, 'x')
             return self.run('A', f'mfsfileinfo {path}').count('VALID') == 3
-        until(has_three_copies, 40, 'three chunk servers', 0.5)
+        wait_until(has_three_copies, 'three chunk servers work', seconds=40, interval=0.5)
 
 
 class Ceph(System):
@@ -280,10 +276,10 @@ class Ceph(System):
             self.run('S', f'ceph-osd {self.conf} -i {n} --mkfs --osd-uuid {ids[n]} --no-mon-config', 120)
             self.start('S', f'ceph-osd {self.conf} -f -i {n}')
         together(start_osd, range(3))
-        until(lambda: '3 up' in self.run('S', f'ceph {self.conf} osd stat'), 90, 'three OSDs', 1)
+        wait_until(lambda: '3 up' in self.run('S', f'ceph {self.conf} osd stat'), 'three OSDs are up', seconds=90, interval=1)
         ceph('osd pool create meta 8', 'osd pool create data 8', 'fs new fs meta data')
         self.start('S', f'ceph-mds {self.conf} -f -i a')
-        until(lambda: 'up:active' in self.run('S', f'ceph {self.conf} mds stat'), 90, 'the MDS', 1)
+        wait_until(lambda: 'up:active' in self.run('S', f'ceph {self.conf} mds stat'), 'the MDS is active', seconds=90, interval=1)
 
     def mount_command(self, host, path):
         return f'ceph-fuse {self.conf} -f {path}'

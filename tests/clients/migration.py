@@ -106,7 +106,7 @@ def follow(before, after):
     zk.add_listener(states.append)
     zk.set_hosts(after)
     zk._connection._socket.shutdown(socket.SHUT_RDWR)
-    wait_until(lambda: 'CONNECTED' in states, 30)
+    wait_until(lambda: 'CONNECTED' in states, seconds=30)
     assert 'LOST' in states and zk.client_id[0] != session, states
     assert zk.exists('/app').pzxid > seen_root
     assert zk.last_zxid > seen, (hex(zk.last_zxid), hex(seen))

@@ -29,7 +29,7 @@ def ask(requests):
         for _ in requests:
             yield session.success()
     except (Closed, OSError):
-        wait_until(attaches, 120)
+        wait_until(attaches, seconds=120)
 
 
 session = Session(next(HOSTS))

@@ -268,7 +268,7 @@ def install(path, name, options=''):
     line = f'exec {CTL} watch --install {name} --state {name}.state --exec "touch {FOLDER}/{name}.done" {options} {path} >{name}.log 2>&1'
     with subprocess.Popen(line, shell=True, cwd=FOLDER) as agent:
         try:
-            wait_until(lambda: os.path.exists(f'{FOLDER}/{name}.done'), 60)
+            wait_until(lambda: os.path.exists(f'{FOLDER}/{name}.done'), seconds=60)
         finally:
             agent.terminate()
     return sh(f'cat {name}.log; {STRANGER} grep -rs "" {name} {name}.state', check=False)
@@ -310,7 +310,7 @@ def check_events():
     for path in paths:
         ask(anonymous.exists, path, lambda event: heard.append(event.path))
     store_all('second')
-    wait_until(lambda: paths[-1] in heard, 60)
+    wait_until(lambda: paths[-1] in heard, seconds=60)
     assert heard == paths[-1:], f'a stranger gets events for {heard}'
 
 

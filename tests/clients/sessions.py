@@ -41,7 +41,7 @@ def leave():
             before(session, path)
             session.send(('close', ()))
             session.connection.close()
-            wait_until(lambda: observer.ask('sync', '/') and observer.call('exists', path, False)['err'] == 'NONODE', 5)
+            wait_until(lambda: observer.ask('sync', '/') and observer.call('exists', path, False)['err'] == 'NONODE', seconds=5)
 
 
 def read_slowly():

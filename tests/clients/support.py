@@ -1,10 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Helpers for the Python tests in this folder.
+import functools
+import os
+import sys
 import threading
-import time
+
+sys.path.append(os.path.join(os.path.dirname(__file__), '..', 'lib'))
+import waiting  # noqa: E402
 
 WAIT_S = 15
+wait_until = functools.partial(waiting.wait_until, seconds=WAIT_S, interval=0.01)
 
 
 def kazoo(hosts, auth=None, timeout=10, **options):
@@ -22,13 +28,6 @@ def refused(error, call, *arguments, **options):
     except error:
         return
     raise AssertionError(f'{call.__name__}{arguments} did not raise {error.__name__}'[:300])
-
-
-def wait_until(condition, seconds=WAIT_S):
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, 'timed out'
-        time.sleep(0.01)  # poll
 
 
 def in_parallel(*functions):

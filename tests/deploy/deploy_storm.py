@@ -19,6 +19,8 @@ import subprocess
 import sys
 import time
 
+from waiting import PATIENCE, wait_until
+
 FOLDER, SEED, DEPLOYS = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
 CTL = ['quorumctl', '--timeout', '60', '--server', ','.join(f'unix:{FOLDER}/{i}/sock' for i in (1, 2, 3))]
 CANARY, HOSTS = 'web1', ('web1', 'web2', 'web3')
@@ -135,23 +137,23 @@ def kill_replica():
                    stdout=subprocess.DEVNULL)
 
 
-def wait_until(is_done):
-    for _ in range(1200):
-        if is_done():
-            return
-        time.sleep(0.05)  # poll
-    raise AssertionError(f'timed out: {reports()}')
-
-
 def reports():
     status = subprocess.run([*CTL, '--json', 'rollout', 'status', '-l', '/config/app'], stdout=subprocess.PIPE)
     return json.loads(status.stdout).get('hosts', [])
 
 
+def are_hosts_running():
+    return (sorted(r['host'] for r in reports() if r['state'] != 'away' and 'stuck' not in r) == [*HOSTS] and
+            {session['host'] for session in json.loads(ctl('--json', 'session', 'ls'))} >= set(HOSTS))
+
+
 def await_hosts():
     """Waits until the ensemble knows all hosts as running."""
-    wait_until(lambda: sorted(r['host'] for r in reports() if r['state'] != 'away' and 'stuck' not in r) == [*HOSTS] and
-               {session['host'] for session in json.loads(ctl('--json', 'session', 'ls'))} >= set(HOSTS))
+    try:
+        wait_until(are_hosts_running, seconds=4 * PATIENCE, interval=0.05)
+    except AssertionError:
+        print(reports())
+        raise
 
 
 def storm():

@@ -12,9 +12,10 @@ from errno import *
 from fcntl import LOCK_EX, LOCK_NB, LOCK_SH, LOCK_UN
 from os import O_APPEND, O_CREAT, O_EXCL, O_RDONLY, O_RDWR, O_SYNC, O_TMPFILE, O_TRUNC, O_WRONLY
 
+from waiting import PATIENCE, wait_until
+
 A, B, T = (os.environ[name] for name in 'ABT')  # the two mounts, and the folder of the test
 ARGS = sys.argv[1:]
-PATIENCE = 20 * int(os.environ.get('SLOWNESS', 1))  # seconds
 
 
 def write(path, data=b'', mode='w'):
@@ -67,21 +68,13 @@ def may_fail(allowed, function, *arguments):
     fails((0, *allowed), function, *arguments)
 
 
-def wait_until(condition, *arguments, seconds=PATIENCE):
-    end, interval = time.monotonic() + seconds, 0.001
-    while not condition(*arguments):
-        assert time.monotonic() < end, ('timed out', condition, arguments)
-        time.sleep(interval)  # poll
-        interval = min(interval * 1.2, 0.05)
-
-
 def tell(name):
     """Creates $T/NAME, for which the shell waits."""
     write(f'{T}/{name}')
 
 
 def wait_to_be_told(name):
-    wait_until(os.path.exists, f'{T}/{name}', seconds=10 * PATIENCE)
+    wait_until(lambda: os.path.exists(f'{T}/{name}'), seconds=10 * PATIENCE)
 
 
 def is_blocked(pid):

@@ -224,17 +224,17 @@ def lock_and_leave_a_child(name, command):
     return int(read(f'{T}/child'))
 
 children = lock_and_leave_a_child('description', fcntl.F_OFD_SETLK), lock_and_leave_a_child('process', fcntl.F_SETLK)
-wait_until(is_free, 'process', seconds=8)
+wait_until(lambda: is_free('process'), seconds=8)
 assert not is_free('description')
 for child in children:
     os.kill(child, 9)
-wait_until(is_free, 'description', seconds=8)
+wait_until(lambda: is_free('description'), seconds=8)
 
 # Any close(2) of the file by the process releases the lock.
 fcntl.lockf(os.open(f'{A}/closed', O_RDONLY), LOCK_SH)
 assert not is_free('closed')
 os.close(os.open(f'{A}/closed', O_RDONLY))
-wait_until(is_free, 'closed', seconds=8)
+wait_until(lambda: is_free('closed'), seconds=8)
 PYTHON
 }
 

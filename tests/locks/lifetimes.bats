@@ -304,7 +304,7 @@ os.mkdir('main')
 write('file', 'x')
 os.symlink('x', 'link')
 os.mkfifo('fifo')
-wait_until(os.path.exists, 'thread')
+wait_until(lambda: os.path.exists('thread'))
 tell('ready')
 time.sleep(1000)
 PYTHON

@@ -90,7 +90,7 @@ shell, terminal = pty.fork()
 if shell == 0:
     os.execvpe('bash', ['bash', '--norc', '-i'], {**os.environ, 'HISTFILE': ''})
 os.write(terminal, b'cd $A/locks; mkdir 1 && setsid -w mkdir 2 && ln -s x 3 && set -C && : >4 && touch 1/pid && : >$T/typed\n')
-wait_until(os.path.exists, f'{T}/typed')
+wait_until(lambda: os.path.exists(f'{T}/typed'))
 kill(shell)
 PYTHON
     for name in 1 2 3 4; do

@@ -23,7 +23,7 @@ def is_committed(check: Callable[[], bool]) -> bool:
 def ctl() -> None:
     hold_back()
     writer = fork(write, f'{B}/.quorumfs/ctl', 'create -e /d/made\n')
-    wait_until(is_committed, lambda: os.path.exists(f'{A}/d/made'))
+    wait_until(lambda: is_committed(lambda: os.path.exists(f'{A}/d/made')))
     count[2] += 1
     count[1] = 0
     join(writer)

@@ -690,7 +690,7 @@ with without_invalidations():
             result = start(os.rename, f'{B}/p/d', f'{B}/q/d')
         wait_for_entry(zxid)
         looker = fork(lambda: error_of(os.stat, 'd', dir_fd=p))
-        wait_until(is_blocked, looker)
+        wait_until(lambda: is_blocked(looker))
         zxid = figure(B, 'zxid')
     finally:
         signal_replicas('CONT')

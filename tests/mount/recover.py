@@ -60,7 +60,7 @@ fcntl.flock(other, LOCK_EX)
 fails(EAGAIN, fcntl.flock, tried, LOCK_EX | LOCK_NB)
 waiter = subprocess.Popen(['flock', 'tried', 'true'])
 # The restart must find the waiter with the file open, because an `open` in progress can fail with ESTALE.
-wait_until(holds_file, waiter.pid, f'{A}/d/tried')
+wait_until(lambda: holds_file(waiter.pid, f'{A}/d/tried'))
 removed = os.open('removed', O_RDWR | O_CREAT)
 os.unlink('removed')
 half = os.open('half', O_WRONLY | O_CREAT | O_TRUNC)

@@ -326,7 +326,7 @@ for name, (maker, change) in enumerate(cases):
         count[1] = count[0] + 1
         wait_until(lambda: count[0] >= count[1])
         time.sleep(0.05)  # poll
-    wait_until(os.path.lexists, f'{A}/{name}')
+    wait_until(lambda: os.path.lexists(f'{A}/{name}'))
     change(f'{A}/{name}')
     break_link()
     join(pid)

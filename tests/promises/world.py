@@ -4,13 +4,14 @@ import collections
 import contextlib
 import ctypes
 import errno
+import functools
 import json
 import os
 import re
 import signal
 import subprocess
-import time
 
+import waiting
 from link import Link
 
 T, BIN = os.environ['T'], os.environ['QUORUMFS_BIN']
@@ -28,6 +29,8 @@ PATIENT = 'rw' if SLOWNESS == 1 else f'timeo={10 * SLOWNESS}'
 # So only the daemons are checked for leaks.
 DAEMON_VARIABLES = {'LSAN_OPTIONS': os.environ.get('LSAN_OPTIONS', '')}
 os.environ['LSAN_OPTIONS'] = 'detect_leaks=0'
+
+wait_until = functools.partial(waiting.wait_until, seconds=PATIENCE, interval=0.02)
 
 
 def read(path):
@@ -66,13 +69,6 @@ def error_of(function, *arguments):
     except OSError as error:
         return error.errno
     return 0
-
-
-def wait_until(condition, what):
-    end = time.monotonic() + PATIENCE
-    while not condition():
-        assert time.monotonic() < end, f'timed out waiting until {what}'
-        time.sleep(0.02)
 
 
 def is_blocked(pid):
