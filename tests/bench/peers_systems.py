@@ -18,7 +18,7 @@ sys.path.append(os.path.join(os.path.dirname(__file__), '..', 'lib'))
 from waiting import wait_until  # noqa: E402
 
 BIN, WORK = os.environ['QUORUMFS_BIN'], os.environ['WORK']
-CABLE = os.environ['QUORUMFS_TESTS'] + '/bench/cable'
+SLOW_NET = os.environ['QUORUMFS_TESTS'] + '/cluster/slow_net'
 RTT_MS = 20
 SERVERS = ['10.77.0.1', '10.77.0.2', '10.77.0.3']
 SERVER = SERVERS[0]
@@ -59,7 +59,7 @@ class System:
     def __init__(self):
         self.dir = f'{WORK}/{self.name}'
         self.A, self.B = f'{self.dir}/A', f'{self.dir}/B'
-        self.clients, self.clocks = {}, {}
+        self.clients, self.clocks, self.cables = {}, {}, []
         os.makedirs(self.A)
         os.makedirs(self.B)
 
@@ -85,7 +85,7 @@ class System:
                        text=True, check=True)
 
     def make_network(self):
-        """Each host has two cables to the servers: a veth pair (near) and cable.c (far)."""
+        """Each host has two cables to the servers: a veth pair (near) and slow_net.c (far)."""
         for where in 'SAB':
             sh(f'ip netns add {self.name}{where}')
         self.ip('S', 'link set lo up', *(f'addr add {address}/32 dev lo' for address in SERVERS))
@@ -94,8 +94,10 @@ class System:
             write(clock, bytes(8))
             with open(clock, 'r+b') as file:
                 self.clocks[host] = mmap.mmap(file.fileno(), 8)
-            cable = subprocess.Popen([CABLE, self.netns(host), 'far', self.netns('S'), f'far{host}', str(RTT_MS * 500),
-                                      clock], stdout=subprocess.PIPE)
+            cable = subprocess.Popen([SLOW_NET, '--count', clock, self.netns(host), 'far', self.netns('S'), f'far{host}'],
+                                     stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+            self.cables.append(cable)  # It exits when its input is closed.
+            cable.stdin.write(f'{RTT_MS * 500} 0\n'.encode())
             cable.stdout.readline()
             up = 'mtu 9000 txqueuelen 20000 up'
             self.ip('S', f'link add near{host} type veth peer name near netns {self.name}{host}',

@@ -55,19 +55,19 @@ join_by_bridge()
 
 join_by_slow_net()
 {
-    local i spaces=()
+    local i devices=()
     for ((i = 1; i <= NETNS_COUNT; i++)); do
-        spaces+=("$NETNS-$i")
+        devices+=("/run/netns/$NETNS-$i" eth0)
     done
     mkfifo "$T/delay"
     # Opened for reading and writing, so that the open does not block and the input never ends.
-    "$QUORUMFS_TESTS/cluster/slow_net" "${spaces[@]}" 0<>"$T/delay" >"$T/slow_net" 2>&1 3>&- 8>&- &
+    "$QUORUMFS_TESTS/cluster/slow_net" "${devices[@]}" 0<>"$T/delay" >"$T/slow_net" 2>&1 3>&- 8>&- &
     OTHERS+=($!)
     wait_for 10 grep -q ready "$T/slow_net"
 }
 
 # delay MIN_MS JITTER_MS: delays every packet between replicas by this time, each way.
-delay() { echo "$1 $2" >"$T/delay"; }
+delay() { echo "$(($1 * 1000)) $(($2 * 1000))" >"$T/delay"; }
 
 # throttle RATE I...: limits all that these hosts send, and all that they receive, to a rate such as 2mbit.
 throttle()
