@@ -2,7 +2,7 @@
  *
  * Tests of fs/mount/publish/patch. Applying a patch to any data must give the same result as the calls that built the patch.
  *
- * link: -Wl,--wrap=realloc
+ * link: -Wl,--wrap=realloc,--wrap=headroom_allows
  */
 #include "fs/mount/publish/patch.h"
 
@@ -69,6 +69,24 @@ TEST_F(a_write_without_memory_fails_and_changes_nothing)
         assert_int_equal(errors[i], ERR_MEMORY);
     }
     expect("ab", "xb");
+}
+
+static bool lacks_headroom;
+
+bool fake_headroom(size_t bytes) __asm__("__wrap_headroom_allows");
+
+bool fake_headroom(size_t bytes)
+{
+    (void)bytes;
+    return !lacks_headroom;
+}
+
+TEST_F(a_write_leaves_memory_for_its_own_publish)
+{
+    lacks_headroom = true;
+    enum err err = patch_write(&patch, at, 0, "x", 1);
+    lacks_headroom = false;
+    assert_int_equal(err, ERR_MEMORY);
 }
 
 TEST_F(an_empty_patch_changes_nothing)
