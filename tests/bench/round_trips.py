@@ -12,24 +12,19 @@ import sys
 
 SILENCE_S = float(os.environ.get('SILENCE_S', 0.1))
 
-listen, replica = sys.argv[1:3]
-with socket.socket(socket.AF_UNIX) as listener, socket.socket(socket.AF_UNIX) as server:
-    listener.bind(listen)
-    listener.listen()
-    listener.settimeout(30)
-    process = subprocess.Popen(sys.argv[3:], stdout=subprocess.DEVNULL)
-    client, _ = listener.accept()
-    server.connect(replica)
+
+def relay(client, server):
+    """Returns the round trips of one connection."""
     answers = bytearray()
     sources = [client, server]
-    round_trips = 0
+    count = 0
     while client in sources and (server in sources or answers):
         ready = select.select(sources, [], [], SILENCE_S)[0]
         if not ready and answers:
             with contextlib.suppress(BrokenPipeError):
                 client.sendall(answers)
             answers.clear()
-            round_trips += 1
+            count += 1
         for source in ready:
             data = b''
             with contextlib.suppress(ConnectionResetError):  # A client may end before it has read the answer to a ping.
@@ -40,6 +35,20 @@ with socket.socket(socket.AF_UNIX) as listener, socket.socket(socket.AF_UNIX) as
                 server.sendall(data)
             else:
                 answers += data
-    client.close()
+    return count
+
+
+listen, replica = sys.argv[1:3]
+with socket.socket(socket.AF_UNIX) as listener:
+    listener.bind(listen)
+    listener.listen()
+    process = subprocess.Popen(sys.argv[3:], stdout=subprocess.DEVNULL)
+    round_trips = 0
+    # If large answers are held back for long, the client takes the replica for dead, and connects again.
+    while process.poll() is None:
+        if select.select([listener], [], [], SILENCE_S)[0]:
+            with listener.accept()[0] as client, socket.socket(socket.AF_UNIX) as server:
+                server.connect(replica)
+                round_trips += relay(client, server)
 print(round_trips)
-sys.exit(process.wait())
+sys.exit(process.returncode)
