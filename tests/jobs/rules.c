@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * No work follows the end of the lock, the lock ends soon after the last worker, a job goes on after an outage, and no stranger
- * is paused or gets a signal. The exceptions and their times are those of docs/reference/locks.md, "Limits of jobs".
+ * is paused or gets a signal. The exceptions are those of docs/reference/locks.md, "Limits of jobs", and their times are in
+ * fs/mount/jobs/job_search.h and heirs.h.
  */
 #include "tests/jobs/world.h"
 

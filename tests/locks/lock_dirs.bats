@@ -1,7 +1,7 @@
 # shellcheck shell=bats disable=SC2016
 # SPDX-License-Identifier: Apache-2.0
 #
-# The rules of the lifetime `lock`, and what all mkdir locks share (docs/reference/locks.md, "The lifetime lock").
+# The rules of the lifetime `lock`, and what all mkdir locks share (docs/reference/locks.md, "The lock directory").
 
 load ../lib/mounts
 

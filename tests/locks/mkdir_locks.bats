@@ -1,7 +1,7 @@
 # shellcheck shell=bats disable=SC2016
 # SPDX-License-Identifier: Apache-2.0
 #
-# Whose a `mkdir` lock is, who wins it, and what its next holder reads (docs/reference/locks.md, "Whose lock it is").
+# Whose a `mkdir` lock is, who wins it, and what its next holder reads (docs/reference/locks.md, "The job of a mkdir lock").
 
 load ../lib/mounts
 

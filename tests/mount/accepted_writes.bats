@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# What becomes of a write that has succeeded, with default options (docs/reference/filesystem.md, "No room" and "A late rewrite").
+# What becomes of a write that has succeeded, with default options (docs/reference/filesystem.md, "Errors" and "Lost writes").
 #
 # bats file_tags=large
 

@@ -3,7 +3,7 @@
 
 Several processes hold several descriptors and mappings of a few files. Each random call is made on a local disk and on
 a mount, and must give the same result. The only exception is the old content that a reader keeps when a file is
-replaced (docs/reference/filesystem.md, "Reading"); the classes File and Descriptor are the model of those rules.
+replaced (docs/reference/filesystem.md, "Files that change while they are open"); the classes File and Descriptor are the model of those rules.
 
 With HOSTS=2 the processes use two mounts, and a barrier follows each change. SEED chooses the run; with SOAK it is random.
 """

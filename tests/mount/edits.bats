@@ -1,7 +1,7 @@
 # shellcheck shell=bats disable=SC2119
 # SPDX-License-Identifier: Apache-2.0
 #
-# A change does not take from the cache what a host has read (docs/reference/filesystem.md, "Caching"). SEED chooses the cases.
+# A change does not take from the cache what a host has read (docs/reference/filesystem.md, "Outages"). SEED chooses the cases.
 
 load ../lib/mounts
 

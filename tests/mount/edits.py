@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a host has read stays readable in an outage, however it was changed since (docs/reference/filesystem.md, "Caching").
+"""What a host has read stays readable in an outage, however it was changed since (docs/reference/filesystem.md, "Outages").
 
     edits.py REPLICA_PID COUNT|pairs|moves
 

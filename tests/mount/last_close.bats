@@ -1,7 +1,7 @@
 # shellcheck shell=bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The last close publishes and waits, whatever else is open (docs/reference/filesystem.md, "Which close publishes").
+# The last close publishes and waits, whatever else is open (docs/internals/mount.md, "Which close publishes").
 
 load ../lib/mounts
 

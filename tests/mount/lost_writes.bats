@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# How a script learns of a lost write (docs/reference/filesystem.md, "After a lost write"). tests/promises/scripts.py
+# How a script learns of a lost write (docs/reference/filesystem.md, "Lost writes"). tests/promises/scripts.py
 # crosses ways of writing with troubles; these cases show the edges of each rule.
 #
 # bats file_tags=large

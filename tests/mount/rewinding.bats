@@ -1,7 +1,7 @@
 # shellcheck shell=bats disable=SC2034
 # SPDX-License-Identifier: Apache-2.0
 #
-# A program that keeps a file open and reads it again gets the new content (docs/reference/filesystem.md, "Reading").
+# A program that keeps a file open and reads it again gets the new content (docs/reference/filesystem.md, "Files that change while they are open").
 
 load ../lib/mounts
 

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2016
 # SPDX-License-Identifier: Apache-2.0
 #
-# The lines of docs/reference/filesystem.md, "After a lost write", and the barriers that we ship. tests/coreutils.sh repeats the forms
+# The lines of docs/reference/filesystem.md, "Lost writes", and the barriers that we ship. tests/coreutils.sh repeats the forms
 # with uutils and busybox.
 #
 # bats file_tags=large

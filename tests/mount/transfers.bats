@@ -314,7 +314,7 @@ old = os.open(f'{B}/old', O_RDONLY | O_CREAT)  # With name_cache, a lookup would
 unnamed = os.open(B, O_TMPFILE | O_RDWR)
 os.write(unnamed, b'text')
 makers = os.mkdir, os.mkfifo, make_file, lambda path: os.symlink('x', path), link
-# The move of a file from O_TMPFILE is in docs/reference/filesystem.md, "Limits of FUSE and of the network".
+# The move of a file from O_TMPFILE is in docs/internals/mount.md, "Calls that meet another host's change".
 cases = [(name_file, remove)] + [(maker, change) for maker in makers for change in (remove, move)]
 for name, (maker, change) in enumerate(cases):
     sync(B)

@@ -12,7 +12,7 @@ enum answer {
     ANSWER_NO,
     ANSWER_YES,
     /* This mount can never tell: the process is in another pid namespace, or /proc hides it. The manual says what holds
-     * then (docs/reference/filesystem.md, "Callers that the mount cannot see"). */
+     * then (docs/internals/mount.md, "The mount looks into /proc"). */
     ANSWER_HIDDEN,
     /* /proc has not answered this time. Ask again, wait or fail. Never drop a condition, publish a file or free a lock. */
     ANSWER_UNKNOWN,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides which process groups are the workers of a strict job (docs/reference/locks.md, "Jobs"). Runs in the supervisor.
+ * Decides which process groups are the workers of a strict job (docs/reference/locks.md, "The job of a mkdir lock"). Runs in the supervisor.
  *
  *     script                      the first group, which holds the lock
  *       |- timeout - work         a worker, also after the script has died

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads ahead, so that a distant host does not wait one round trip for each name, directory and file
- * (docs/reference/filesystem.md, "Reading ahead"). The handlers report what programs do, and these rules decide what is fetched:
+ * Reads ahead, so that a distant host does not wait one round trip for each name, directory and file.
+ * The handlers report what programs do, and these rules decide what is fetched:
  *
  * 1. A lookup that has to ask the replica also lists its directory. A large directory needs several such lookups.
  * 2. The second file of a directory that has to be fetched brings all its small files. Symlinks and ACLs count separately.

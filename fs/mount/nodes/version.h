@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The old contents ("versions") that kernel inodes keep for their readers (docs/reference/filesystem.md, "Reading").
+ * The old contents ("versions") that kernel inodes keep for their readers (docs/reference/filesystem.md, "Files that change while they are open").
  *
  * A change that empties a file and fills it again is a replacement. Every other change is in place.
  *
