@@ -14,22 +14,19 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void check_value(const char *settings, const struct env_line *line)
 {
-    char *value = strndup(line->value, line->len);
-    struct buffer restored = {0};
+    AUTO_FREE char *value = xstrndup(line->value, line->len);
+    AUTO_FREE char *restored = backend_restore_health(settings, value);
     size_t matched = 0;
 
-    CHECK(value != NULL && backend_restore_health(settings, value, &restored) == ERR_OK);
-    for (size_t i = 0; i < restored.len; i++) {
-        if ((char)restored.data[i] == value[matched]) {
+    for (const char *at = restored; *at != '\0'; at++) {
+        if (*at == value[matched]) {
             matched++;
         } else {
-            CHECK(restored.data[i] == '\\');
+            CHECK(*at == '\\');
         }
     }
     CHECK(matched == line->len);
     CHECK(!backend_is_address(value) || strspn(value, "0123456789abcdefABCDEF.:[]") == line->len);
-    buffer_done(&restored);
-    free(value);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

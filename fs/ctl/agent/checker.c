@@ -145,16 +145,13 @@ static enum walk_step copy_if_versioned(void *arg, const char *path, const struc
 /* An empty file stands for a missing one, so that the check compiles an empty table. */
 static bool copy_file(const char *from, const char *to)
 {
-    struct buffer data = {0};
     struct stat status = {.st_mode = S_IRUSR | S_IWUSR};
+    bool is_regular = stat(from, &status) == 0 && S_ISREG(status.st_mode);
+    AUTO_CLOSE int source = is_regular ? open(from, O_RDONLY | O_CLOEXEC) : -1;
+    AUTO_CLOSE int copy =
+        open(to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, status.st_mode & ACCESSPERMS);
 
-    if (stat(from, &status) == 0 && S_ISREG(status.st_mode)) {
-        (void)files_read_whole(from, &data);
-    }
-    int file = open(to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, status.st_mode & ACCESSPERMS);
-    bool is_done = file >= 0 && disk_close(file, disk_write_all(file, data.data, data.len)) == 0;
-    buffer_done(&data);
-    return is_done;
+    return copy >= 0 && (source < 0 || files_copy_data(source, copy));
 }
 
 static bool copy_installed(void *arg)
@@ -242,21 +239,18 @@ enum agent_result checker_run_current(struct checker *checker, struct state *sta
 {
     struct context *context = checker->context;
     struct install *install = &checker->files->install;
-    struct state current = context_new_state(context);
-    enum agent_result result = AGENT_OK;
+    AUTO(state_done) struct state current = context_new_state(context);
 
-    if (read_current(checker, state, &current)) {
-        context_log(context, LOG_LEVEL_INFO, "running the check on the current version");
-        result = host_files_admit_other(checker->files, &current);
-        if (result == AGENT_OK) {
-            result = run_on_other(checker, state, &current, cancel_ms);
-        }
-        install_resume(install);
-        install->is_file = state->copy.is_file;
-    } else {
-        result = context_lack_room(context, errno);
+    if (!read_current(checker, state, &current)) {
+        return context_lack_room(context, errno);
     }
-    state_done(&current);
+    context_log(context, LOG_LEVEL_INFO, "running the check on the current version");
+    enum agent_result result = host_files_admit_other(checker->files, &current);
+    if (result == AGENT_OK) {
+        result = run_on_other(checker, state, &current, cancel_ms);
+    }
+    install_resume(install);
+    install->is_file = state->copy.is_file;
     return result;
 }
 

@@ -19,11 +19,10 @@ void commits_load(struct commits_file *file, const char *directory)
         return;
     }
     (void)snprintf(file->path, sizeof file->path, "%s/commits", directory);
-    int fd = open(file->path, O_RDONLY | O_CLOEXEC);
+    AUTO_CLOSE int fd = open(file->path, O_RDONLY | O_CLOEXEC);
     if (fd >= 0 && read(fd, &commits, sizeof commits) == (ssize_t)sizeof commits) {
         file->commits = commits;
     }
-    (void)disk_close(fd, 0);
 }
 
 static bool write_file(void *arg)

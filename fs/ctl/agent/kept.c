@@ -45,16 +45,12 @@ static void set_record(struct kept *kept, const struct state *state, uint64_t co
                                      state->attr.kind,   state->content, copy_hash,
                                      state->copy.is_file};
     char file[PATH_MAX];
-    enum err err = ERR_OK;
 
     buffer_clear(&kept->record);
-    for (size_t i = 0; err == ERR_OK && i < FIELDS; i++) {
-        err = buffer_append_be64(&kept->record, fields[i]);
+    for (size_t i = 0; i < FIELDS; i++) {
+        buffer_append_be64(&kept->record, fields[i]);
     }
-    if (err != ERR_OK ||
-        buffer_append(&kept->record, state->data.data, state->data.len) != ERR_OK) {
-        buffer_clear(&kept->record);
-    }
+    buffer_append(&kept->record, state->data.data, state->data.len);
     if (kept->workdir->is_lasting && workdir_path(kept->workdir, RECORD, file)) {
         (void)files_write_checked(file, kept->record.data, kept->record.len);
     }
@@ -71,7 +67,7 @@ void kept_open(struct kept *kept)
     char file[PATH_MAX];
 
     if (!kept->workdir->is_lasting || !workdir_path(kept->workdir, RECORD, file) ||
-        !files_read_checked(file, &kept->record) ||
+        !files_read_checked(file, HEAD_BYTES + FILE_BYTES_LIMIT, &kept->record) ||
         field_of(kept, FIELD_NAME) != hash_of_name(kept)) {
         buffer_clear(&kept->record);
     }
@@ -148,9 +144,8 @@ bool kept_take(struct kept *kept, uint64_t zxid, struct state *out)
     out->attr.kind = (Wire__Kind)field_of(kept, FIELD_KIND);
     out->copy = state_checkout(out);
     out->copy.is_file = field_of(kept, FIELD_IS_FILE) != 0;
-    return buffer_append(&out->data, kept->record.data + HEAD_BYTES,
-                         kept->record.len - HEAD_BYTES) == ERR_OK &&
-           (field_of(kept, FIELD_COPY) == 0 || take_copy(kept, out));
+    buffer_append(&out->data, kept->record.data + HEAD_BYTES, kept->record.len - HEAD_BYTES);
+    return field_of(kept, FIELD_COPY) == 0 || take_copy(kept, out);
 }
 
 void kept_close(struct kept *kept)

@@ -33,8 +33,8 @@ static void read_saved(const char *dir, uint64_t content, struct host_values *ou
     char file[PATH_MAX];
 
     *out = (struct host_values){0};
-    if (files_format(file, "%s" NAME_FORMAT, dir, content) && files_read_whole(file, &out->bytes) &&
-        out->bytes.len != 0) {
+    if (files_format(file, "%s" NAME_FORMAT, dir, content) &&
+        files_read_whole(file, 1 + INI_BYTES_MAX, &out->bytes) && out->bytes.len != 0) {
         out->is_read = true;
         out->is_secret = out->bytes.data[0] != 0;
         buffer_consume(&out->bytes, 1);
@@ -44,15 +44,12 @@ static void read_saved(const char *dir, uint64_t content, struct host_values *ou
 static bool write_saved(const char *dir, uint64_t content, const struct host_values *values)
 {
     char file[PATH_MAX];
-    struct buffer bytes = {0};
-    bool is_done = buffer_append_u8(&bytes, values->is_secret) == ERR_OK &&
-                   buffer_append(&bytes, values->bytes.data, values->bytes.len) == ERR_OK &&
-                   files_make_root(dir, S_IRWXU) &&
-                   files_format(file, "%s" NAME_FORMAT, dir, content) &&
-                   disk_replace(file, bytes.data, bytes.len) == 0;
+    AUTO(buffer_done) struct buffer bytes = {0};
 
-    buffer_done(&bytes);
-    return is_done;
+    buffer_append_u8(&bytes, values->is_secret);
+    buffer_append(&bytes, values->bytes.data, values->bytes.len);
+    return files_make_root(dir, S_IRWXU) && files_format(file, "%s" NAME_FORMAT, dir, content) &&
+           disk_replace(file, bytes.data, bytes.len) == 0;
 }
 
 static enum walk_step remove_unless_kept(void *arg, const char *path, const struct stat *status)

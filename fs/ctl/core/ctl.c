@@ -20,13 +20,12 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
 {
     const char *name = ctl->command != NULL ? ctl->command->name : "";
     const char *blank = ctl->command != NULL ? " " : "";
-    char *text = NULL;
     va_list arguments;
 
     va_start(arguments, format);
-    int len = vasprintf(&text, format, arguments);
+    AUTO_FREE char *text = xvprintf(format, arguments);
     va_end(arguments);
-    const char *problem = len >= 0 ? ctl_quote(text) : err_text(ERR_MEMORY);
+    const char *problem = ctl_quote(text);
     if (ctl->options_file == NULL) {
         (void)message_fail(NULL, ERR_INVALID, "%s", problem);
     } else if (*ctl->options_line == 0) {
@@ -36,7 +35,6 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
                            *ctl->options_line, problem);
     }
     (void)fprintf(stderr, "Try 'quorumctl%s%s --help'\n", blank, name);
-    free(len >= 0 ? text : NULL);
     return CTL_USAGE;
 }
 
@@ -51,7 +49,7 @@ enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err er
 void ctl_explain(const struct ctl *ctl, const char *path, enum err err, struct buffer *out)
 {
     struct client_status status = {.server = "?"};
-    struct buffer reasons = {0};
+    AUTO(buffer_done) struct buffer reasons = {0};
     const char *text = err_text(err);
 
     if (ctl->client != NULL) {
@@ -60,10 +58,10 @@ void ctl_explain(const struct ctl *ctl, const char *path, enum err err, struct b
     /* A replica that refuses the session is connected for a moment at each try. */
     bool is_unserved =
         status.server[0] == '\0' || (status.state != CLIENT_READY && status.leader != 0);
-    if (is_unserved && (err == ERR_TIMEOUT || err == ERR_NO_LEADER) &&
+    if (is_unserved && (err == ERR_TIMEOUT || err == ERR_NO_LEADER)) {
         buffer_printf(&reasons, "%s%s: ",
                       status.is_key_refused ? "the key was refused" : "no replica answers",
-                      err == ERR_NO_LEADER ? " and nothing was changed" : "") == ERR_OK) {
+                      err == ERR_NO_LEADER ? " and nothing was changed" : "");
         client_explain(ctl->client, &reasons);
         text = (const char *)reasons.data;
     } else if (err != ERR_OK && err == ctl->link_err) {
@@ -77,36 +75,26 @@ void ctl_explain(const struct ctl *ctl, const char *path, enum err err, struct b
     } else if (err == ERR_BAD_NAME && path != NULL && path[0] != '/') {
         text = "invalid path: it must begin with / or be inside a mount";
     }
-    (void)buffer_printf(out, "%s", text);
-    buffer_done(&reasons);
+    buffer_printf(out, "%s", text);
 }
 
 enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err)
 {
-    struct buffer text = {0};
+    AUTO(buffer_done) struct buffer text = {0};
 
     ctl_explain(ctl, path, err, &text);
-    enum ctl_exit code = ctl_fail_with(
-        ctl, path, err, text.len != 0 ? (const char *)text.data : err_text(err), NULL);
-    buffer_done(&text);
-    return code;
+    return ctl_fail_with(ctl, path, err, (const char *)text.data, NULL);
 }
 
 enum ctl_exit ctl_fail_because(const struct ctl *ctl, const char *path, enum err err,
                                const char *format, ...)
 {
-    char *text = NULL;
     va_list arguments;
 
     va_start(arguments, format);
-    int len = vasprintf(&text, format, arguments);
+    AUTO_FREE char *text = xvprintf(format, arguments);
     va_end(arguments);
-    if (len < 0) {
-        return ctl_fail(ctl, path, err);
-    }
-    enum ctl_exit code = ctl_fail_with(ctl, path, err, text, NULL);
-    free(text);
-    return code;
+    return ctl_fail_with(ctl, path, err, text, NULL);
 }
 
 enum ctl_exit ctl_failed(const struct ctl *ctl)
@@ -123,18 +111,13 @@ enum ctl_exit ctl_end(const struct ctl *ctl, const char *path, enum err err)
 
 bool ctl_take_servers(struct ctl *ctl, const char *text)
 {
-    struct servers servers = {0};
-    struct buffer error = {0};
-    enum ctl_exit code = CTL_OK;
+    AUTO(servers_done) struct servers servers = {0};
+    AUTO(buffer_done) struct buffer error = {0};
 
-    if (servers_parse(text, &servers, &error) != ERR_OK) {
-        code = ctl_usage(ctl, "%s", error.len > 0 ? (const char *)error.data : "out of memory");
-    }
-    servers_done(&servers);
-    buffer_done(&error);
     ctl->servers = text;
     ctl->is_ensemble_chosen = true;
-    return code == CTL_OK;
+    return servers_parse(text, &servers, &error) == ERR_OK ||
+           BAD_USAGE(ctl, "%s", (const char *)error.data);
 }
 
 bool ctl_take_timeout(struct ctl *ctl, const char *text)
@@ -146,4 +129,15 @@ bool ctl_take_timeout(struct ctl *ctl, const char *text)
     ctl->timeout_given = option_take_duration(ctl, (struct option_use){&limits, text}, &timeout_ms);
     ctl->timeout_ms = (uint32_t)timeout_ms;
     return ctl->timeout_given;
+}
+
+/* ---- the environment ---- */
+
+void ctl_set_variable(const char *name, const char *value)
+{
+    if (value == NULL) {
+        (void)unsetenv(name);
+    } else if (setenv(name, value, /* overwrite */ 1) != 0) {
+        memory_exhausted();
+    }
 }

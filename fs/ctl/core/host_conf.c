@@ -13,15 +13,13 @@
 #include "common/base/nearest.h"
 #include "fs/client/servers.h"
 
-#define REFUSE(error, ...) ((void)buffer_printf(error, __VA_ARGS__), false)
+#define REFUSE(error, ...) (buffer_printf(error, __VA_ARGS__), false)
 
 static bool check_server(const char *value, struct buffer *error)
 {
-    struct servers servers = {0};
-    enum err err = servers_parse(value, &servers, error);
+    AUTO(servers_done) struct servers servers = {0};
 
-    servers_done(&servers);
-    return err == ERR_OK;
+    return servers_parse(value, &servers, error) == ERR_OK;
 }
 
 /* A relative path would depend on where a command is started. */
@@ -77,7 +75,7 @@ static bool take_line(struct host_conf *conf, const struct ini_line *line, struc
 
 static void note_problem(struct host_conf *conf, const char *path, const struct buffer *error)
 {
-    const char *why = error->len != 0 ? (const char *)error->data : err_text(ERR_MEMORY);
+    const char *why = (const char *)error->data;
 
     if (conf->text.line > 0) {
         (void)snprintf(conf->problem, sizeof conf->problem, "%s:%d: %s", path, conf->text.line,
@@ -97,7 +95,7 @@ const char *host_conf_path(void)
 void host_conf_read(const char *path, struct host_conf *out)
 {
     struct ini_line line;
-    struct buffer error = {0};
+    AUTO(buffer_done) struct buffer error = {0};
 
     *out = (struct host_conf){.exists = lstat(path, &(struct stat){0}) == 0};
     if (!out->exists) {
@@ -107,10 +105,9 @@ void host_conf_read(const char *path, struct host_conf *out)
     while (is_valid && ini_next(&out->text, &line, &error)) {
         is_valid = take_line(out, &line, &error);
     }
-    if (!is_valid || error.len != 0) {
+    if (error.len != 0) {
         note_problem(out, path, &error);
     }
-    buffer_done(&error);
 }
 
 void host_conf_done(struct host_conf *conf)

@@ -51,7 +51,9 @@ static enum err ask(struct ctl *ctl, const struct buffer *path, struct moment *m
         return ERR_MALFORMED;
     }
     moment->zxid = when->time_ns != 0 ? history->found_zxid : when->zxid;
-    moment->zxid = moment->zxid != 0 ? moment->zxid : (*out)->zxid;
+    if (moment->zxid == 0) {
+        moment->zxid = (*out)->zxid;
+    }
     if (moment->zxid < history->since_zxid) {
         return ERR_HISTORY_EXPIRED;
     }
@@ -97,15 +99,15 @@ static enum err ask_synced(struct ctl *ctl, const struct buffer *path, struct mo
 static enum err ask_elsewhere(struct ctl *ctl, const struct resolve_options *options, enum err err,
                               struct buffer *path, struct moment *moment, Wire__Answer **out)
 {
-    struct buffer other = {0};
-    enum err resolved = resolve_path(ctl, options, &other);
+    AUTO(buffer_done) struct buffer other = {0};
 
-    if (resolved != ERR_OK || strcmp((const char *)other.data, (const char *)path->data) == 0) {
-        buffer_done(&other);
-        return resolved != ERR_OK ? resolved : err;
+    TRY(resolve_path(ctl, options, &other));
+    if (strcmp((const char *)other.data, (const char *)path->data) == 0) {
+        return err;
     }
     buffer_done(path);
     *path = other;
+    other = (struct buffer){0};
     return ask_synced(ctl, path, moment, out);
 }
 
@@ -137,11 +139,8 @@ enum err moment_last_change(struct ctl *ctl, ProtobufCBinaryData path, uint64_t 
 
     *out = (struct last_change){.is_listed = false};
     for (bool is_found = false; !is_found;) {
-        Wire__Answer *page = NULL;
-        enum err err = ctl_ask(ctl, request, &page);
-        if (err != ERR_OK) {
-            return err;
-        }
+        AUTO_ANSWER Wire__Answer *page = NULL;
+        TRY(ctl_ask(ctl, request, &page));
         is_found = page->n_changes != 0 || page->end || page->history == NULL;
         if (page->n_changes != 0) {
             const Wire__LoggedChange *change = page->changes[0];
@@ -155,7 +154,6 @@ enum err moment_last_change(struct ctl *ctl, ProtobufCBinaryData path, uint64_t 
         }
         request->log->zxid = page->next_zxid;
         request->log->skip = page->next_skip;
-        ctl_free(page);
     }
     return ERR_OK;
 }

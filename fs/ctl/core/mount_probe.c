@@ -51,29 +51,28 @@ static void *run_reader(void *arg)
 static struct result try_file(const char *mountpoint, const char *name, int flags,
                               uint32_t timeout_ms)
 {
-    struct reader *reader = malloc(sizeof *reader);
     struct result result = {.error = ETIMEDOUT};
     int ends[2];
     pthread_t thread;
 
-    if (reader == NULL || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
-        result.error = errno;
-        free(reader);
-        return result;
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
+        return (struct result){.error = errno};
     }
+    AUTO_CLOSE int answers = ends[0];
+    struct reader *reader = xmalloc(sizeof *reader);
     *reader = (struct reader){.socket = ends[1], .flags = flags};
     (void)snprintf(reader->path, sizeof reader->path, "%s/%s", mountpoint, name);
     if (thread_start(run_reader, reader, &thread) != 0) {
-        result.error = EAGAIN;
         (void)close(ends[1]);
         free(reader);
-    } else if (poll(&(struct pollfd){.fd = ends[0], .events = POLLIN}, 1, (int)timeout_ms) == 1) {
-        (void)recv(ends[0], &result, sizeof result, 0);
+        return (struct result){.error = EAGAIN};
+    }
+    if (poll(&(struct pollfd){.fd = answers, .events = POLLIN}, 1, (int)timeout_ms) == 1) {
+        (void)recv(answers, &result, sizeof result, 0);
         (void)pthread_join(thread, NULL);
     } else {
         (void)pthread_detach(thread);
     }
-    (void)close(ends[0]);
     return result;
 }
 
@@ -104,7 +103,7 @@ bool mount_probe_get(const struct mount_probe *probe, const char *name, struct b
     const char *found = find_value(probe, name);
 
     if (found != NULL) {
-        (void)buffer_printf(out, "%.*s", (int)strcspn(found, "\n"), found);
+        buffer_printf(out, "%.*s", (int)strcspn(found, "\n"), found);
     }
     return found != NULL;
 }

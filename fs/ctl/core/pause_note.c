@@ -6,7 +6,7 @@
 #include "fs/ctl/core/pause_note.h"
 
 #include <dirent.h>
-#include <fcntl.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,7 +16,9 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "common/base/memory.h"
 #include "common/base/table.h"
+#include "common/host/proc.h"
 
 #define MARK         "quorumfs-paused "
 #define LINK_BEGIN   "/memfd:" MARK
@@ -80,29 +82,25 @@ static void take_link(const struct search *search, uid_t uid, char *link, size_t
     }
 }
 
-static bool is_keeper(const char *pid)
+static bool is_keeper(pid_t pid)
 {
-    char path[NAME_MAX + 16];
-    char name[sizeof KEEPER_NAME + 1] = "";
+    char name[sizeof KEEPER_NAME + 1];
 
-    (void)snprintf(path, sizeof path, "/proc/%s/comm", pid);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return false;
-    }
-    bool is_read = read(fd, name, sizeof name - 1) > 0;
-    (void)close(fd);
-    return is_read && strcmp(name, KEEPER_NAME "\n") == 0;
+    return proc_read(pid, "comm", name, sizeof name) > 0 && strcmp(name, KEEPER_NAME "\n") == 0;
 }
 
-static void search_keeper(const struct search *search, const char *pid)
+static void search_keeper(const struct search *search, pid_t pid)
 {
-    char path[NAME_MAX + 16];
     char link[NAME_BYTES + sizeof LINK_BEGIN LINK_END];
     struct stat owner;
 
-    (void)snprintf(path, sizeof path, "/proc/%s/fd", pid);
-    DIR *fds = stat(path, &owner) == 0 ? opendir(path) : NULL;
+    if (stat(proc_path(pid, "fd").text, &owner) != 0) {
+        return;
+    }
+    DIR *fds = proc_open_dir(pid, "fd");
+    if (fds == NULL && errno == ENOMEM) {
+        memory_exhausted();
+    }
     if (fds == NULL) {
         return;
     }
@@ -121,12 +119,15 @@ void pause_notes_each(const char *servers, void (*visit)(void *arg, const struct
     const struct search search = {.servers = servers, .visit = visit, .arg = arg};
     DIR *proc = opendir("/proc");
 
+    if (proc == NULL && errno == ENOMEM) {
+        memory_exhausted();
+    }
     if (proc == NULL) {
         return;
     }
-    for (const struct dirent *entry = NULL; (entry = readdir(proc)) != NULL;) {
-        if (entry->d_name[0] >= '1' && entry->d_name[0] <= '9' && is_keeper(entry->d_name)) {
-            search_keeper(&search, entry->d_name);
+    for (pid_t pid = 0; (pid = proc_next_id(proc)) != 0;) {
+        if (is_keeper(pid)) {
+            search_keeper(&search, pid);
         }
     }
     (void)closedir(proc);

@@ -274,7 +274,8 @@ bool permissions_read_local(const char *path, struct buffer *out)
         errno = EINVAL;
         return false;
     }
-    return buffer_append(out, acl, (size_t)len) == ERR_OK;
+    buffer_append(out, acl, (size_t)len);
+    return true;
 }
 
 /* A refusal is no error. Only root may give a file away, and not even root can use an id that has no mapping in its user

@@ -54,17 +54,16 @@ struct field field_bytes(const char *key, ProtobufCBinaryData value)
 {
     struct field field =
         field_json(key, json_stringn(value.len > 0 ? (const char *)value.data : "", value.len));
-    struct buffer hex = {0};
+    AUTO(buffer_done) struct buffer hex = {0};
 
     if (field.value != NULL) {
         return field;
     }
     for (size_t i = 0; i < value.len; i++) {
-        (void)buffer_printf(&hex, "%02x", value.data[i]);
+        buffer_printf(&hex, "%02x", value.data[i]);
     }
     field.value = json_stringn((const char *)hex.data, hex.len);
     field.is_hex = true;
-    buffer_done(&hex);
     return field;
 }
 
@@ -117,10 +116,8 @@ const char *ctl_escape(const void *bytes, size_t len)
     struct buffer *text = &texts[calls++ % ESCAPED_MAX];
 
     buffer_clear(text);
-    if (text_escape(text, bytes, len, /* blanks too */ false) != ERR_OK ||
-        buffer_append_u8(text, '\0') != ERR_OK) {
-        return "";
-    }
+    text_escape(text, bytes, len, /* blanks too */ false);
+    buffer_append_u8(text, '\0');
     return (const char *)text->data;
 }
 

@@ -14,8 +14,7 @@
 /* ---- text ---- */
 
 /* Escapes a name so that it prints on one line. Unprintable bytes and backslashes become \xNN, and UTF-8 is unchanged.
- * The result is meant as an argument of printf. Four buffers are used in turn, so only the last four results are valid.
- * Returns "" if memory runs out. */
+ * The result is meant as an argument of printf. Four buffers are used in turn, so only the last four results are valid. */
 const char *ctl_escape(const void *bytes, size_t len);
 const char *ctl_quote(const char *text); /* the same for a C string */
 #define ESCAPED(bytes) \

@@ -184,7 +184,11 @@ static struct when time_days_ago(int64_t now_ns, int days, const struct time_of_
     time_t now = (time_t)(now_ns / NS_PER_S) + time->offset_s;
     struct tm day = {0};
 
-    (void)(time->has_zone ? gmtime_r(&now, &day) : localtime_r(&now, &day));
+    if (time->has_zone) {
+        (void)gmtime_r(&now, &day);
+    } else {
+        (void)localtime_r(&now, &day);
+    }
     day.tm_mday -= days;
     return time_on(day, time);
 }

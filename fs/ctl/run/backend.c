@@ -32,19 +32,13 @@ static struct env_line find_health(char *dropping, char *keeping, const char *co
     return found;
 }
 
-enum err backend_restore_health(const char *settings, const char *command, struct buffer *out)
+char *backend_restore_health(const char *settings, const char *command)
 {
-    char *dropping = strdup(settings);
-    char *keeping = strdup(settings);
-    enum err err = ERR_MEMORY;
+    AUTO_FREE char *dropping = xstrdup(settings);
+    AUTO_FREE char *keeping = xstrdup(settings);
+    const struct env_line line = find_health(dropping, keeping, command);
 
-    if (dropping != NULL && keeping != NULL) {
-        const struct env_line line = find_health(dropping, keeping, command);
-        err = buffer_printf(out, "%.*s", (int)line.len, line.value);
-    }
-    free(dropping);
-    free(keeping);
-    return err;
+    return xstrndup(line.value, line.len);
 }
 
 static bool is_ipv4(const char *host)

@@ -70,16 +70,13 @@ static enum err find_own(const struct listing *listing, struct registration *nod
 static enum err create(struct listing *listing, struct registration *node)
 {
     struct keeper *keeper = listing->keeper;
-    enum err err = ctl_ask(keeper->ctl, REQUEST_SYNC(), NULL);
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(ctl_ask(keeper->ctl, REQUEST_SYNC(), NULL));
     if (!is_healthy(listing) || keeper->ctl->interrupted) {
         return ERR_CANCELED;
     }
     listing->is_creating = true;
-    err = register_try(keeper->ctl, node);
+    enum err err = register_try(keeper->ctl, node);
     listing->is_creating = false;
     keeper->ctl->interrupted = keeper_is_ending(keeper);
     return err;
@@ -103,8 +100,8 @@ static enum err update_node(struct listing *listing, struct registration *node)
     if (err != ERR_OK || ino != 0) {
         return err;
     }
-    err = register_withdraw(ctl, node); /* A rename or a changed link leaves it at another path. */
-    return err == ERR_OK ? create(listing, node) : err;
+    TRY(register_withdraw(ctl, node)); /* A rename or a changed link leaves it at another path. */
+    return create(listing, node);
 }
 
 /* ---- messages ---- */
@@ -113,21 +110,20 @@ static void explain(const struct listing *listing, enum err err, struct buffer *
 {
     ctl_explain(listing->keeper->ctl, NULL, err, out);
     if (err == ERR_NO_NODE) {
-        (void)buffer_printf(out, "; create its directory");
+        buffer_printf(out, "; create its directory");
     } else if (err == ERR_EXISTS) {
-        (void)buffer_printf(out, "; unless it is left from a crash, remove it or use another name");
+        buffer_printf(out, "; unless it is left from a crash, remove it or use another name");
     }
 }
 
 static void say_error(const struct listing *listing, const char *path, enum err err)
 {
-    struct buffer text = {0};
+    AUTO(buffer_done) struct buffer text = {0};
 
     explain(listing, err, &text);
     (void)ctl_fail_because(listing->keeper->ctl, path, err, "%.*s; still trying", (int)text.len,
                            (const char *)text.data);
     message_flush();
-    buffer_done(&text);
 }
 
 static void say_outage(struct listing *listing)
@@ -178,11 +174,11 @@ static void say_health(struct listing *listing)
 static void describe(const struct listing *listing, struct buffer *out)
 {
     if (!is_healthy(listing)) {
-        (void)buffer_printf(out, "unhealthy: %s", prober_why(&listing->keeper->prober));
+        buffer_printf(out, "unhealthy: %s", prober_why(&listing->keeper->prober));
         return;
     }
     if (listing->said_outage != ERR_OK) {
-        (void)buffer_printf(out, "healthy, but ");
+        buffer_printf(out, "healthy, but ");
         explain(listing, ERR_NO_LEADER, out);
         return;
     }
@@ -190,24 +186,23 @@ static void describe(const struct listing *listing, struct buffer *out)
         if (listing->said[i].is_registered) {
             continue;
         }
-        (void)buffer_printf(out, "healthy, but not registered as %s",
-                            ctl_quote(path_of(listing, i)));
+        buffer_printf(out, "healthy, but not registered as %s", ctl_quote(path_of(listing, i)));
         if (listing->said[i].err != ERR_OK) {
-            (void)buffer_printf(out, ": ");
+            buffer_printf(out, ": ");
             explain(listing, listing->said[i].err, out);
         }
         return;
     }
-    (void)buffer_printf(out, "healthy; registered as %s", ctl_quote(path_of(listing, 0)));
+    buffer_printf(out, "healthy; registered as %s", ctl_quote(path_of(listing, 0)));
     if (listing->flaw != NULL) {
-        (void)buffer_printf(out, ", but %s", listing->flaw);
+        buffer_printf(out, ", but %s", listing->flaw);
     }
 }
 
 /* If there is a program, the unit's status is left to it. */
 static void show_status(const struct listing *listing)
 {
-    struct buffer text = {0};
+    AUTO(buffer_done) struct buffer text = {0};
 
     if (listing->keeper->program[0] == NULL) {
         describe(listing, &text);
@@ -215,7 +210,6 @@ static void show_status(const struct listing *listing)
     if (text.len != 0) {
         systemd_show_status((const char *)text.data);
     }
-    buffer_done(&text);
 }
 
 /* ---- rounds ---- */

@@ -25,6 +25,17 @@ static enum err look(struct ctl *ctl, uint64_t age_ms_max, struct record_file *o
     return err == ERR_NO_NODE ? ERR_OK : err; /* The first run creates the file. */
 }
 
+static enum err find_success(struct ctl *ctl, uint64_t age_ms_max, struct record_file *out_file,
+                             struct tick_check *out)
+{
+    TRY(look(ctl, age_ms_max, out_file, out));
+    if (out->is_recent) {
+        return ERR_OK;
+    }
+    TRY(record_file_sync(ctl));
+    return look(ctl, age_ms_max, out_file, out);
+}
+
 static json_t *json_of_success(const struct tick_check *check)
 {
     const struct run *run = check->success;
@@ -66,13 +77,7 @@ enum ctl_exit once_check(struct ctl *ctl, uint64_t age_ms_max)
         !ctl_connect(ctl, /* session */ false)) {
         return CTL_BROKEN;
     }
-    enum err err = look(ctl, age_ms_max, &file, &check);
-    if (err == ERR_OK && !check.is_recent) {
-        err = record_file_sync(ctl);
-        if (err == ERR_OK) {
-            err = look(ctl, age_ms_max, &file, &check);
-        }
-    }
+    enum err err = find_success(ctl, age_ms_max, &file, &check);
     if (err != ERR_OK) {
         return record_file_fail(ctl, err);
     }

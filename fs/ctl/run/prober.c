@@ -55,7 +55,7 @@ static void append_last_line(const struct prober *prober, struct buffer *out)
         start--;
     }
     if (start < end) {
-        (void)buffer_printf(out, ": %s", ctl_escape(prober->tail + start, end - start));
+        buffer_printf(out, ": %s", ctl_escape(prober->tail + start, end - start));
     }
 }
 
@@ -86,7 +86,7 @@ __attribute__((format(printf, 2, 3))) static void judge_failure(struct prober *p
     (void)vsnprintf(prober->failure, sizeof prober->failure, format, arguments);
     va_end(arguments);
     buffer_clear(&prober->sentence);
-    (void)buffer_printf(&prober->sentence, "the health check %s", prober->failure);
+    buffer_printf(&prober->sentence, "the health check %s", prober->failure);
     append_last_line(prober, &prober->sentence);
     judge(prober, PROBE_FAILED);
 }

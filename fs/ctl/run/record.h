@@ -52,8 +52,8 @@ struct record {
 /* A text without words has no runs. Returns false if the text is no record; *out is then undefined. */
 bool record_parse(const void *text, size_t len, struct record *out);
 
-/* Appends the record's text. Fails with ERR_MEMORY. */
-enum err record_format(const struct record *record, struct buffer *out);
+/* Appends the record's text. */
+void record_format(const struct record *record, struct buffer *out);
 
 /* Formats seconds since 1970 as 2027-01-02T03:00:00, with a Z if `is_utc`. */
 struct record_word record_time(int64_t time_s, bool is_utc);

@@ -64,14 +64,12 @@ static enum err await_child(struct ctl *ctl, pid_t child)
 /* Only the root of a mount has `.quorumfs`. Anywhere else, that name could be a stranger's file. */
 static enum err check_mount(const struct ctl *ctl)
 {
-    struct mounted mounted;
-    enum err err = ERR_CLOSED;
+    AUTO(mounted_done) struct mounted mounted = {0};
 
-    if (mounted_find(mount_writes_mountpoint(ctl), &mounted) && mounted.is_ours) {
-        err = strcmp(mounted.root, "/") == 0 ? ERR_OK : ERR_UNSUPPORTED;
+    if (!mounted_find(mount_writes_mountpoint(ctl), &mounted) || !mounted.is_ours) {
+        return ERR_CLOSED;
     }
-    mounted_done(&mounted);
-    return err;
+    return strcmp(mounted.root, "/") == 0 ? ERR_OK : ERR_UNSUPPORTED;
 }
 
 static enum err send_to_mount(struct ctl *ctl, const struct buffer *line)
@@ -93,27 +91,19 @@ static enum err send_to_mount(struct ctl *ctl, const struct buffer *line)
 static enum err write_in_mount(struct ctl *ctl, uint32_t version, const struct buffer *text)
 {
     const struct buffer *top = &ctl->subtree;
-    struct buffer line = {0};
-    enum err err = check_mount(ctl);
+    AUTO(buffer_done) struct buffer line = {0};
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(check_mount(ctl));
     if (top->len != 0 && !path_is_within(ctl->path.data, ctl->path.len, top->data, top->len)) {
         return ERR_ACCESS;
     }
-    (void)buffer_printf(&line, "set -v %" PRIu32 " ", version);
-    (void)text_escape(&line, ctl->path.data + top->len, ctl->path.len - top->len,
-                      /* blanks_too */ true);
-    (void)buffer_append_u8(&line, ' ');
-    (void)text_escape(&line, text->data, text->len, /* blanks_too */ false);
-    (void)buffer_append_u8(&line, '\n');
-    err = line.err;
-    if (err == ERR_OK) {
-        err = send_to_mount(ctl, &line);
-    }
-    buffer_done(&line);
-    return err;
+    buffer_printf(&line, "set -v %" PRIu32 " ", version);
+    text_escape(&line, ctl->path.data + top->len, ctl->path.len - top->len,
+                /* blanks_too */ true);
+    buffer_append_u8(&line, ' ');
+    text_escape(&line, text->data, text->len, /* blanks_too */ false);
+    buffer_append_u8(&line, '\n');
+    return send_to_mount(ctl, &line);
 }
 
 static enum err sync_mount(struct ctl *ctl)
@@ -165,25 +155,19 @@ static bool is_interruption(enum err err)
 static enum err try_move(struct ctl *ctl, struct tick_caller *caller, struct record_file *file,
                          enum tick_verdict *out_verdict)
 {
-    struct buffer text = {0};
-    enum err err = record_file_read(ctl, file);
+    AUTO(buffer_done) struct buffer text = {0};
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(record_file_read(ctl, file));
     *out_verdict = tick_move(caller, &file->record);
     if (*out_verdict != TICK_WRITE) {
         return ERR_OK;
     }
     *out_verdict = TICK_WRITTEN;
-    err = record_format(&file->record, &text);
-    if (err == ERR_OK) {
-        err = write_text(ctl, file, &text);
-    }
+    record_format(&file->record, &text);
+    enum err err = write_text(ctl, file, &text);
     if (is_interruption(err)) {
         caller->is_unsure = true;
     }
-    buffer_done(&text);
     return err;
 }
 
@@ -195,7 +179,7 @@ static bool can_be_record(const Wire__Attr *attr)
 
 enum err record_file_read(struct ctl *ctl, struct record_file *out)
 {
-    struct buffer text = {.max = RECORD_BYTES_MAX};
+    AUTO(buffer_done) struct buffer text = {.max = RECORD_BYTES_MAX};
     struct node_version node = {0};
     enum err err = node_read(ctl, AT_TARGET(ctl), &text, &node);
 
@@ -209,7 +193,6 @@ enum err record_file_read(struct ctl *ctl, struct record_file *out)
     }
     out->ino = node.attr.ino;
     out->version = node.attr.version;
-    buffer_done(&text);
     return err;
 }
 

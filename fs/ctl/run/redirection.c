@@ -6,9 +6,10 @@
 
 #include <fcntl.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "common/host/proc.h"
 
 static bool is_same_file(const struct stat *a, const struct stat *b)
 {
@@ -17,11 +18,9 @@ static bool is_same_file(const struct stat *a, const struct stat *b)
 
 static bool has_file(pid_t pid, int fd, const struct stat *file)
 {
-    char path[64];
     struct stat found;
 
-    (void)snprintf(path, sizeof path, "/proc/%d/fd/%d", (int)pid, fd);
-    return stat(path, &found) == 0 && is_same_file(&found, file);
+    return stat(proc_path(pid, "fd/%d", fd).text, &found) == 0 && is_same_file(&found, file);
 }
 
 /* run-parts, sshd and containers give a job two pipes. Only a shell's pipeline replaces the first and keeps the second. */

@@ -93,11 +93,7 @@ static enum err check_ephemeral(struct ctl *ctl, const struct buffer *path)
 enum err register_resolve(struct ctl *ctl, struct registration *registration)
 {
     buffer_clear(&ctl->unresolved);
-    enum err err =
-        buffer_printf(&ctl->unresolved, "%s", (const char *)registration->unresolved.data);
-    if (err != ERR_OK) {
-        return err;
-    }
+    buffer_printf(&ctl->unresolved, "%s", (const char *)registration->unresolved.data);
     return resolve_now(ctl, FOLLOW_PARENTS, /* changes */ true, &registration->path);
 }
 
@@ -108,15 +104,11 @@ enum err register_try(struct ctl *ctl, struct registration *registration)
                               .ephemeral = true,
                               .data = registration->data};
     const struct buffer *path = &registration->path;
-    Wire__Answer *answer = NULL;
-    enum err err = node_create(ctl, AT_PATH(path->data, path->len), &node, &answer);
+    AUTO_ANSWER Wire__Answer *answer = NULL;
 
-    if (err == ERR_OK) {
-        registration->ino = answer->attr != NULL ? answer->attr->ino : answer->removed_ino;
-        err = registration->ino != 0 ? ERR_OK : ERR_MALFORMED;
-    }
-    ctl_free(answer);
-    return err;
+    TRY(node_create(ctl, AT_PATH(path->data, path->len), &node, &answer));
+    registration->ino = answer->attr != NULL ? answer->attr->ino : answer->removed_ino;
+    return registration->ino != 0 ? ERR_OK : ERR_MALFORMED;
 }
 
 /* Waits until the path is free or has a persistent node. A relay passes on no watches. */
@@ -127,37 +119,39 @@ static enum err poll_for_change(struct keeper *keeper, const struct buffer *path
 
     do {
         ctl_pause(keeper->ctl);
-        err = keeper->ctl->interrupted
-                  ? ERR_CANCELED
-                  : node_stat(keeper->ctl, AT_PATH(path->data, path->len), &attr);
+        if (keeper->ctl->interrupted) {
+            return ERR_CANCELED;
+        }
+        err = node_stat(keeper->ctl, AT_PATH(path->data, path->len), &attr);
     } while (err == ERR_OK && attr.owner != 0);
     return err == ERR_NO_NODE ? ERR_OK : err;
 }
 
+static void end_waiting(const struct waiting *waiting)
+{
+    if (waiting->watch != NULL) {
+        client_watch_end(waiting->watch);
+    }
+}
+
 enum err register_make(struct keeper *keeper, struct registration *registration)
 {
-    struct waiting waiting = {0};
+    AUTO(end_waiting) struct waiting waiting = {0};
     bool has_waited = false;
     enum err err = ERR_OK;
 
     registration->ino = 0;
     while ((err = register_try(keeper->ctl, registration)) == ERR_EXISTS) {
-        err = check_ephemeral(keeper->ctl, &registration->path);
+        TRY(check_ephemeral(keeper->ctl, &registration->path));
         if (!has_waited && registration->wait_ms_max != 0 && !keeper->running) {
             keeper_limit_wait(keeper, registration->wait_ms_max);
         }
         has_waited = true;
-        if (err == ERR_OK) {
-            err = keeper->ctl->relay != NULL
-                      ? poll_for_change(keeper, &registration->path)
-                      : wait_for_change(keeper, &waiting, &registration->path);
+        if (keeper->ctl->relay != NULL) {
+            TRY(poll_for_change(keeper, &registration->path));
+        } else {
+            TRY(wait_for_change(keeper, &waiting, &registration->path));
         }
-        if (err != ERR_OK) {
-            break;
-        }
-    }
-    if (waiting.watch != NULL) {
-        client_watch_end(waiting.watch);
     }
     return err;
 }

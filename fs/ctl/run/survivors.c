@@ -5,14 +5,13 @@
 #include "fs/ctl/run/survivors.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/base/text.h"
 #include "common/host/children.h"
+#include "common/host/proc.h"
 #include "fs/ctl/core/message.h"
 
 #define NAME_BYTES 16u /* of a process in Linux, with a NUL */
@@ -23,27 +22,12 @@ struct search {
     unsigned generations;
 };
 
-/* Reads the start of a file of the process. `out` stays empty if /proc hides it. */
-static void read_file_of(pid_t pid, const char *name, char *out, size_t out_bytes)
-{
-    char path[64];
-
-    (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, name);
-    memset(out, 0, out_bytes);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd >= 0) {
-        (void)!read(fd, out, out_bytes - 1);
-        (void)close(fd);
-    }
-}
-
 /* The file `stat` would wait for a process whose exec waits for a mount. */
 static bool is_zombie(pid_t pid)
 {
     char status[128];
 
-    read_file_of(pid, "status", status, sizeof status);
-    return strstr(status, "\nState:\tZ") != NULL;
+    return proc_read(pid, "status", status, sizeof status) > 0 && proc_state(status) == 'Z';
 }
 
 static bool is_out_of_reach(pid_t pid)
@@ -120,18 +104,18 @@ static void append_process(struct buffer *list, pid_t pid)
     char name[NAME_BYTES + 1];
     char plain[NAME_BYTES];
 
-    read_file_of(pid, "comm", name, sizeof name);
+    (void)proc_read(pid, "comm", name, sizeof name);
     text_plain(plain, sizeof plain, name, strcspn(name, "\n"));
-    (void)buffer_printf(list, "%s%d", list->len != 0 ? ", " : "", (int)pid);
+    buffer_printf(list, "%s%d", list->len != 0 ? ", " : "", (int)pid);
     if (plain[0] != '\0') {
-        (void)buffer_printf(list, " (%s)", plain);
+        buffer_printf(list, " (%s)", plain);
     }
 }
 
 void survivors_warn(const struct survivors *found, const char *path, bool is_guarded,
                     struct survivors *named)
 {
-    struct buffer list = {0};
+    AUTO(buffer_done) struct buffer list = {0};
 
     if (found->count == 0 || memcmp(found->pids, named->pids, sizeof found->pids) == 0) {
         return;
@@ -144,11 +128,9 @@ void survivors_warn(const struct survivors *found, const char *path, bool is_gua
                        "this user may not stop the %s %s%s, which %s; kill %s as root, and start "
                        "such a job from root's own crontab or "
                        "unit, without sudo",
-                       found->count == 1 ? "process" : "processes",
-                       list.err == ERR_OK ? (const char *)list.data : "of the program",
+                       found->count == 1 ? "process" : "processes", (const char *)list.data,
                        found->has_more ? " and more" : "",
                        is_guarded ? "can keep the lock taken"
                                   : "can work on beside the next holder",
                        found->count == 1 ? "it" : "them");
-    buffer_done(&list);
 }

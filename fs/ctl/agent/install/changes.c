@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
-#include "common/base/disk.h"
 #include "fs/ctl/agent/install/originals.h"
 #include "fs/ctl/agent/install/replace.h"
 
@@ -46,12 +45,14 @@ static enum walk_step add_wanted(void *arg, const char *path, const struct stat 
         return WALK_SKIP;
     }
     struct manifest_entry *entry = manifest_add(listing->list, path, OWNED);
-    return entry != NULL && incoming_settle(listing->incoming, entry) ? WALK_ON : WALK_FAIL;
+    return incoming_settle(listing->incoming, entry) ? WALK_ON : WALK_FAIL;
 }
 
-static bool add_unless_listed(struct manifest *list, const char *path)
+static void add_unless_listed(struct manifest *list, const char *path)
 {
-    return manifest_find(list, path) != NULL || manifest_add(list, path, OWNED_BY_HOST) != NULL;
+    if (manifest_find(list, path) == NULL) {
+        manifest_add(list, path, OWNED_BY_HOST);
+    }
 }
 
 static enum walk_step add_unwanted(void *arg, const char *path, const struct stat *status)
@@ -62,7 +63,8 @@ static enum walk_step add_unwanted(void *arg, const char *path, const struct sta
         incoming_excludes(listing->incoming, path, status->st_mode & S_IFMT)) {
         return WALK_SKIP;
     }
-    return add_unless_listed(listing->list, path) ? WALK_ON : WALK_FAIL;
+    add_unless_listed(listing->list, path);
+    return WALK_ON;
 }
 
 /* Adds a name that is installed, or that was removed and still has an original. */
@@ -78,29 +80,36 @@ static bool add_dropped(const struct listing *listing, const struct manifest_ent
         !files_get_permissions(listing->incoming->place_fd, old->path, &now)) {
         return false;
     }
-    return now.type != 0 || add_unless_listed(listing->list, old->path);
+    if (now.type == 0) {
+        add_unless_listed(listing->list, old->path);
+    }
+    return true;
 }
 
 static bool add_names(struct listing *listing)
 {
     const struct incoming *incoming = listing->incoming;
-    bool is_done = files_walk(incoming->source, incoming->top, add_wanted, listing);
 
+    if (!files_walk(incoming->source, incoming->top, add_wanted, listing)) {
+        return false;
+    }
     manifest_sort(listing->list);
-    if (!is_done || incoming->top[0] != '\0') {
-        return is_done;
+    if (incoming->top[0] != '\0') {
+        return true;
     }
     if (incoming->rules->deletes) {
         return incoming->place_fd < 0 || files_walk(incoming->root, "", add_unwanted, listing);
     }
-    for (size_t i = 0; is_done && i < incoming->returning.count; i++) {
-        is_done = add_unless_listed(listing->list, incoming->returning.entries[i].path);
+    for (size_t i = 0; i < incoming->returning.count; i++) {
+        add_unless_listed(listing->list, incoming->returning.entries[i].path);
     }
     manifest_sort(listing->list);
-    for (size_t i = 0; is_done && i < incoming->installed->count; i++) {
-        is_done = add_dropped(listing, &incoming->installed->entries[i]);
+    for (size_t i = 0; i < incoming->installed->count; i++) {
+        if (!add_dropped(listing, &incoming->installed->entries[i])) {
+            return false;
+        }
     }
-    return is_done;
+    return true;
 }
 
 /* ---- what each name becomes ---- */
@@ -169,9 +178,9 @@ bool changes_accept_edit(const struct incoming *incoming, const struct manifest 
 
 static bool stat_dir(int root, const char *path, struct stat *out)
 {
-    int dir = files_open_dir(root, path, strlen(path));
+    AUTO_CLOSE int dir = files_open_dir(root, path, strlen(path));
 
-    return dir >= 0 && disk_close(dir, fstat(dir, out)) == 0;
+    return dir >= 0 && fstat(dir, out) == 0;
 }
 
 /* True for a directory whose permissions this user cannot change. */
@@ -414,9 +423,9 @@ static bool compare(const struct incoming *incoming, const struct manifest_entry
     if (entry->after.type == 0 || files_are_same(entry->before, entry->after)) {
         return true;
     }
-    int root =
+    AUTO_CLOSE int root =
         files_open_root(entry->ownership == OWNED ? incoming->source : incoming->returning_dir);
-    if (root < 0 || !disk_close(root, files_get_permissions(root, entry->path, &after)) ||
+    if (root < 0 || !files_get_permissions(root, entry->path, &after) ||
         !files_get_permissions(incoming->place_fd, entry->path, &before)) {
         return false;
     }
@@ -424,18 +433,33 @@ static bool compare(const struct incoming *incoming, const struct manifest_entry
     return true;
 }
 
-#define ADD_LINE(out, ...) \
-    (buffer_printf(out, __VA_ARGS__) == ERR_OK && buffer_append_u8(out, '\0') == ERR_OK)
+/* Appends a text and its NUL. */
+__attribute__((format(printf, 2, 3))) static void add_line(struct buffer *out, const char *format,
+                                                           ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    AUTO_FREE char *line = xvprintf(format, arguments);
+    va_end(arguments);
+    buffer_append(out, line, strlen(line) + 1);
+}
 
 static bool log_copy(const struct incoming *incoming, const struct manifest_entry *entry,
                      const char *what, uint64_t copy, struct buffer *out)
 {
     char saved[PATH_MAX];
 
-    return copy == 0 || (originals_locate(incoming->store, copy, saved) &&
-                         ADD_LINE(out, "%s %s%s; the host's %s is saved as %s%s",
-                                  entry->after.type != 0 ? "replaced" : "removed", incoming->root,
-                                  entry->path, what, saved, entry->path));
+    if (copy == 0) {
+        return true;
+    }
+    if (!originals_locate(incoming->store, copy, saved)) {
+        return false;
+    }
+    add_line(out, "%s %s%s; the host's %s is saved as %s%s",
+             entry->after.type != 0 ? "replaced" : "removed", incoming->root, entry->path, what,
+             saved, entry->path);
+    return true;
 }
 
 /* True if the entry puts the tree's permissions in the place of the host's own. */
@@ -460,15 +484,20 @@ bool changes_log(const struct incoming *incoming, const struct manifest_entry *e
         return log_copy(incoming, entry, "original", entry->takeover.copy, out);
     }
     if (entry->ownership == OWNED_BY_HOST) {
-        return ADD_LINE(out, "restored the host's own %s%s", incoming->root, entry->path);
+        add_line(out, "restored the host's own %s%s", incoming->root, entry->path);
+        return true;
     }
     if (!overrides_permissions(incoming, entry)) {
         return true;
     }
-    return compare(incoming, entry, &difference) &&
-           (!difference.exposes ||
-            ADD_LINE(out, "warning: %s%s gets the permissions of the tree%s" PERMISSIONS_HINT,
-                     incoming->root, entry->path, difference.text));
+    if (!compare(incoming, entry, &difference)) {
+        return false;
+    }
+    if (difference.exposes) {
+        add_line(out, "warning: %s%s gets the permissions of the tree%s" PERMISSIONS_HINT,
+                 incoming->root, entry->path, difference.text);
+    }
+    return true;
 }
 
 static const char *name_action(const struct manifest_entry *entry)
@@ -499,16 +528,18 @@ static bool show_entry(const struct incoming *incoming, const struct manifest_en
         return true;
     }
     if (has_check && manifest_get(incoming->installed, entry->path)->is_rendered) {
-        return ADD_LINE(out, "%-7s %s%s%s; the check decides", "render", incoming->root,
-                        entry->path, origin);
+        add_line(out, "%-7s %s%s%s; the check decides", "render", incoming->root, entry->path,
+                 origin);
+        return true;
     }
     if (!compare(incoming, entry, &difference)) {
         return false;
     }
     bool warns = difference.exposes && overrides_permissions(incoming, entry);
-    return ADD_LINE(out, "%-7s %s%s%s%s%s", name_action(entry), incoming->root, entry->path,
-                    files_are_same(entry->before, entry->after) ? "" : origin, difference.text,
-                    warns ? PERMISSIONS_HINT : "");
+    add_line(out, "%-7s %s%s%s%s%s", name_action(entry), incoming->root, entry->path,
+             files_are_same(entry->before, entry->after) ? "" : origin, difference.text,
+             warns ? PERMISSIONS_HINT : "");
+    return true;
 }
 
 static enum walk_step show_unlisted(void *arg, const char *path, const struct stat *status)
@@ -521,8 +552,8 @@ static enum walk_step show_unlisted(void *arg, const char *path, const struct st
     }
     const char *why =
         incoming_excludes(incoming, path, status->st_mode & S_IFMT) ? "; excluded" : "";
-    return ADD_LINE(showing->out, "%-7s %s%s%s", "leave", incoming->root, path, why) ? WALK_SKIP
-                                                                                     : WALK_FAIL;
+    add_line(showing->out, "%-7s %s%s%s", "leave", incoming->root, path, why);
+    return WALK_SKIP;
 }
 
 bool changes_show(const struct incoming *incoming, const struct manifest *list, bool has_check,

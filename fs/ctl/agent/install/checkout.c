@@ -56,15 +56,13 @@ static enum err run_step(struct job *job, enum err (*step)(struct job *job))
 
 static enum err local_error(const struct buffer *path, struct checkout *checkout)
 {
-    struct buffer name = {0}; /* ctl_escape is only for the loop's thread. */
+    AUTO(buffer_done) struct buffer name = {0}; /* ctl_escape is only for the loop's thread. */
 
     checkout->local_errno = errno;
-    if (text_escape(&name, path->data, path->len, /* blanks too */ false) == ERR_OK &&
-        buffer_append_u8(&name, '\0') == ERR_OK) {
-        message_print(LOG_LEVEL_ERROR, NULL, "%s: %s", (const char *)name.data,
-                      strerror(checkout->local_errno));
-    }
-    buffer_done(&name);
+    text_escape(&name, path->data, path->len, /* blanks too */ false);
+    buffer_append_u8(&name, '\0');
+    message_print(LOG_LEVEL_ERROR, NULL, "%s: %s", (const char *)name.data,
+                  strerror(checkout->local_errno));
     return ERR_IO;
 }
 
@@ -72,6 +70,9 @@ static bool write_file(const char *path, const struct buffer *data)
 {
     FILE *file = fopen(path, "wxe");
 
+    if (file == NULL && errno == ENOMEM) {
+        memory_exhausted();
+    }
     if (file == NULL) {
         return false;
     }
@@ -116,9 +117,7 @@ static enum err write_node(const struct subtree_node *node, struct buffer *data,
     bool is_done = false;
 
     if (node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
-        if (buffer_append_u8(data, '\0') != ERR_OK) {
-            return ERR_MEMORY;
-        }
+        buffer_append_u8(data, '\0');
         is_done = symlink((const char *)data->data, (const char *)local->data) == 0;
     } else if (!subtree_is_dir(node)) {
         is_done = write_file((const char *)local->data, data);
@@ -126,9 +125,7 @@ static enum err write_node(const struct subtree_node *node, struct buffer *data,
         is_done = mkdir((const char *)local->data, S_IRWXU) == 0;
     }
     if (is_done && subtree_is_dir(node) && data->len != 0) {
-        if (buffer_printf(local, "/%s", SUBTREE_DATA_NAME) != ERR_OK) {
-            return ERR_MEMORY;
-        }
+        buffer_printf(local, "/%s", SUBTREE_DATA_NAME);
         is_done = write_file((const char *)local->data, data) &&
                   set_metadata((const char *)local->data, node, /* is_data */ true, checkout);
     }
@@ -139,41 +136,41 @@ static enum err write_node(const struct subtree_node *node, struct buffer *data,
 static enum err write_fetched(struct job *job)
 {
     const struct subtree *subtree = job->subtree;
-    struct buffer local = {0};
-    enum err err = ERR_OK;
+    AUTO(buffer_done) struct buffer local = {0};
 
-    for (; err == ERR_OK && job->next < subtree->count; job->next++) {
+    for (; job->next < subtree->count; job->next++) {
         const struct subtree_node *node = &subtree->nodes[job->next];
         if (job->next != 0 && !subtree_is_dir(&subtree->nodes[node->parent])) {
-            err = ERR_NOT_DIR;
-        } else if (is_copied(job->checkout, node)) {
-            if (!job->has_data && !fetch_read(&job->checkout->fetch, node, &job->data)) {
-                break;
-            }
-            job->has_data = false;
-            subtree_join(job->top, node->path, &local);
-            err = write_node(node, &job->data, &local, job->checkout);
+            return ERR_NOT_DIR;
         }
+        if (!is_copied(job->checkout, node)) {
+            continue;
+        }
+        if (!job->has_data && !fetch_read(&job->checkout->fetch, node, &job->data)) {
+            return ERR_OK;
+        }
+        job->has_data = false;
+        subtree_join(job->top, node->path, &local);
+        TRY(write_node(node, &job->data, &local, job->checkout));
     }
-    buffer_done(&local);
-    return err;
+    return ERR_OK;
 }
 
 static enum err write_nodes(struct job *job)
 {
     struct subtree *subtree = job->subtree;
-    enum err err = fetch_missing(&job->checkout->fetch, subtree);
 
-    while (err == ERR_OK && (err = run_step(job, write_fetched)) == ERR_OK &&
-           job->next < subtree->count) {
-        err = subtree_data(subtree, &subtree->nodes[job->next], &job->data);
-        job->has_data = true;
-        if (err == ERR_NO_NODE || err == ERR_NOT_DIR) {
-            err = ERR_BAD_VERSION;
+    TRY(fetch_missing(&job->checkout->fetch, subtree));
+    TRY(run_step(job, write_fetched));
+    while (job->next < subtree->count) {
+        enum err err = subtree_data(subtree, &subtree->nodes[job->next], &job->data);
+        if (err != ERR_OK) {
+            return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_BAD_VERSION : err;
         }
+        job->has_data = true;
+        TRY(run_step(job, write_fetched));
     }
-    buffer_done(&job->data);
-    return err;
+    return ERR_OK;
 }
 
 /* Call this last, because each new child changes the mtime of its directory. */
@@ -181,30 +178,24 @@ static enum err write_metadata(struct job *job)
 {
     const struct subtree *subtree = job->subtree;
     struct checkout *checkout = job->checkout;
-    struct buffer local = {0};
-    enum err err = ERR_OK;
+    AUTO(buffer_done) struct buffer local = {0};
 
-    for (size_t i = subtree->count; err == ERR_OK && i-- > 0;) {
+    for (size_t i = subtree->count; i-- > 0;) {
         const struct subtree_node *node = &subtree->nodes[i];
         subtree_join(job->top, node->path, &local);
         if (is_copied(checkout, node) &&
             !set_metadata((const char *)local.data, node, /* is_data */ false, checkout)) {
-            err = local_error(&local, checkout);
+            return local_error(&local, checkout);
         }
     }
-    buffer_done(&local);
-    return err;
+    return ERR_OK;
 }
 
 enum err checkout_make_dir(struct checkout *checkout)
 {
-    enum err err =
-        buffer_printf(&checkout->dir, "%s/quorumctl-XXXXXX", workdir_temporary(checkout->workdir));
-
-    if (err == ERR_OK && mkdtemp((char *)checkout->dir.data) == NULL) {
-        err = local_error(&checkout->dir, checkout);
-    }
-    if (err != ERR_OK) {
+    buffer_printf(&checkout->dir, "%s/quorumctl-XXXXXX", workdir_temporary(checkout->workdir));
+    if (mkdtemp((char *)checkout->dir.data) == NULL) {
+        enum err err = local_error(&checkout->dir, checkout);
         buffer_clear(&checkout->dir);
         return err;
     }
@@ -213,9 +204,9 @@ enum err checkout_make_dir(struct checkout *checkout)
         errno != ENOTSUP) {
         return local_error(&checkout->dir, checkout);
     }
-    return buffer_printf(&checkout->path, "%s/%s", (const char *)checkout->dir.data,
-                         checkout->is_file && checkout->file_name != NULL ? checkout->file_name
-                                                                          : "copy");
+    buffer_printf(&checkout->path, "%s/%s", (const char *)checkout->dir.data,
+                  checkout->is_file && checkout->file_name != NULL ? checkout->file_name : "copy");
+    return ERR_OK;
 }
 
 static size_t room_of(const struct checkout *checkout)
@@ -259,20 +250,19 @@ static enum err read_part(struct subtree *subtree, const char *below, struct che
     subtree->nodes_max = room_of(checkout);
     subtree->reads_acls = true;
     subtree->excludes = subtree_left_out;
-    enum err err = subtree->nodes_max != 0 ? subtree_read(subtree) : ERR_TOO_BIG;
-
-    if (err != ERR_OK || subtree->count == 0) {
-        return err != ERR_OK ? err : ERR_NO_NODE;
+    if (subtree->nodes_max == 0) {
+        return ERR_TOO_BIG;
+    }
+    TRY(subtree_read(subtree));
+    if (subtree->count == 0) {
+        return ERR_NO_NODE;
     }
     if (checkout->nodes == 0) {
         checkout->attr = subtree->nodes[0].attr;
     }
     /* The paths of a later part do not begin at the top, as the patterns do. */
     const char *const *excludes = checkout->nodes == 0 ? checkout->excludes : NULL;
-    err = check_open_files(subtree, below, checkout);
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(check_open_files(subtree, below, checkout));
     for (size_t i = 0; i < subtree->count; i++) {
         const struct subtree_node *node = &subtree->nodes[i];
         const Wire__Attr *attr = &node->attr;
@@ -290,25 +280,25 @@ static enum err read_part(struct subtree *subtree, const char *below, struct che
  * consistent: it shows the subtree at one moment between the two reads. */
 static enum err verify(const struct subtree *copied)
 {
+    AUTO(subtree_done)
     struct subtree now = {.ctl = copied->ctl,
                           .top = copied->top,
                           .excludes = copied->excludes,
                           .nodes_max = copied->nodes_max};
-    enum err err = subtree_read(&now);
 
-    if (err == ERR_OK && now.count != copied->count) {
-        err = ERR_BAD_VERSION;
+    TRY(subtree_read(&now));
+    if (now.count != copied->count) {
+        return ERR_BAD_VERSION;
     }
-    for (size_t i = 0; err == ERR_OK && i < now.count; i++) {
+    for (size_t i = 0; i < now.count; i++) {
         const struct subtree_node *a = &copied->nodes[i];
         const struct subtree_node *b = &now.nodes[i];
         bool is_still_open = a->attr.stays_open && b->attr.stays_open;
         if ((!is_still_open && !subtree_is_unchanged(a, b)) || a->attr.pzxid != b->attr.pzxid) {
-            err = ERR_BAD_VERSION;
+            return ERR_BAD_VERSION;
         }
     }
-    subtree_done(&now);
-    return err;
+    return ERR_OK;
 }
 
 /* ---- nodes that the history leaves out ---- */
@@ -334,33 +324,35 @@ struct gap {
 
 static enum err write_part(struct subtree *subtree, const char *local, struct checkout *checkout);
 
+static void gap_done(struct gap *gap)
+{
+    free(gap->names);
+    buffer_done(&gap->dir_path);
+    buffer_done(&gap->below);
+    buffer_done(&gap->path);
+    buffer_done(&gap->local);
+}
+
 /* Sets gap->path. The directory might have been renamed since. */
 static enum err find_path(struct gap *gap, const char *name)
 {
-    Wire__Answer *answer = NULL;
-    enum err err = ERR_OK;
-
     if (gap->dir_path.len == 0) {
-        err = ctl_ask(gap->past->ctl, REQUEST_STATFS(AT_INO(gap->dir->attr.ino)), &answer);
+        AUTO_ANSWER Wire__Answer *answer = NULL;
+        TRY(ctl_ask(gap->past->ctl, REQUEST_STATFS(AT_INO(gap->dir->attr.ino)), &answer));
+        buffer_printf(&gap->dir_path, "%.*s", (int)answer->name.len,
+                      (const char *)answer->name.data);
     }
-    if (answer != NULL) {
-        err = buffer_printf(&gap->dir_path, "%.*s", (int)answer->name.len,
-                            (const char *)answer->name.data);
-    }
-    ctl_free(answer);
-    TRY(err);
     subtree_join((const char *)gap->dir_path.data, name, &gap->path);
     return ERR_OK;
 }
 
 static enum err check_own_setting(const struct gap *gap, uint64_t ino, bool *out)
 {
-    Wire__Answer *answer = NULL;
+    AUTO_ANSWER Wire__Answer *answer = NULL;
     enum err err = ctl_ask_details(
         gap->past->ctl, REQUEST_HISTORY_READ(AT_PATH(gap->path.data, gap->path.len)), &answer);
 
     *out = answer != NULL && answer->history != NULL && answer->history->ino == ino;
-    ctl_free(answer);
     return err == ERR_NO_HISTORY ? ERR_OK : err;
 }
 
@@ -368,6 +360,7 @@ static enum err check_own_setting(const struct gap *gap, uint64_t ino, bool *out
 static enum err copy_left_out(const struct gap *gap, const Wire__Attr *attr,
                               struct checkout *checkout)
 {
+    AUTO(subtree_done)
     struct subtree part = {
         .ctl = gap->past->ctl, .top = (const char *)gap->path.data, .zxid = gap->past->zxid};
     const char *below = (const char *)gap->local.data + checkout->path.len;
@@ -379,14 +372,12 @@ static enum err copy_left_out(const struct gap *gap, const Wire__Attr *attr,
         part.zxid = 0;
         err = read_part(&part, below, checkout);
     }
-    if (err == ERR_OK) {
-        err = write_part(&part, (const char *)gap->local.data, checkout);
-    } else if (err == ERR_NO_NODE) {
+    if (err == ERR_NO_NODE) {
         /* Ephemeral nodes come and go all the time. Any other node might have been renamed. */
-        err = attr->owner != 0 ? ERR_OK : ERR_BAD_VERSION;
+        return attr->owner != 0 ? ERR_OK : ERR_BAD_VERSION;
     }
-    subtree_done(&part);
-    return err;
+    TRY(err);
+    return write_part(&part, (const char *)gap->local.data, checkout);
 }
 
 /* Copies a present child that the past lacks, unless it has come since. */
@@ -401,23 +392,24 @@ static enum err complete_child(struct gap *gap, const Wire__Entry *entry, struct
         return ERR_MALFORMED;
     }
     buffer_clear(&gap->below);
-    enum err err = buffer_printf(&gap->below, "%s/%.*s", gap->dir->path, (int)entry->name.len,
-                                 (const char *)entry->name.data);
+    buffer_printf(&gap->below, "%s/%.*s", gap->dir->path, (int)entry->name.len,
+                  (const char *)entry->name.data);
     const char *below = (const char *)gap->below.data;
-    if (err != ERR_OK || subtree_find(gap->past, below) != SUBTREE_NONE ||
+    if (subtree_find(gap->past, below) != SUBTREE_NONE ||
         (checkout->omits_secrets && secrets_is_path(below)) ||
         subtree_excludes(gap->past, below, subtree_is_dir(&child)) ||
         !(is_left_out || (attr->czxid <= zxid && subtree_is_dir(&child)))) {
-        return err;
+        return ERR_OK;
     }
-    err = find_path(gap, below + strlen(gap->dir->path));
-    if (err == ERR_OK && !is_left_out) {
-        err = check_own_setting(gap, attr->ino, &is_left_out);
+    TRY(find_path(gap, below + strlen(gap->dir->path)));
+    if (!is_left_out) {
+        TRY(check_own_setting(gap, attr->ino, &is_left_out));
     }
-    if (err == ERR_OK) {
-        subtree_join(gap->local_top, below, &gap->local);
+    if (!is_left_out) {
+        return ERR_OK;
     }
-    return err == ERR_OK && is_left_out ? copy_left_out(gap, attr, checkout) : err;
+    subtree_join(gap->local_top, below, &gap->local);
+    return copy_left_out(gap, attr, checkout);
 }
 
 /* Notes whether a directory of the past might lack names that it has now. */
@@ -442,6 +434,7 @@ static enum err count_names(struct gap *gap)
     const struct subtree *past = gap->past;
     struct pipeline pipeline = {.ctl = past->ctl, .take = take_present, .arg = gap};
 
+    gap->names = xcalloc(past->count, sizeof *gap->names);
     for (size_t i = 1; i < past->count; i++) {
         gap->names[past->nodes[i].parent].past++;
     }
@@ -456,37 +449,35 @@ static enum err count_names(struct gap *gap)
 /* Compares a directory of the past with the same directory now. */
 static enum err complete_dir(struct gap *gap, const struct names *names, struct checkout *checkout)
 {
-    struct list list = {0};
-    enum err err = names->now <= names->past + room_of(checkout)
-                       ? list_read(gap->past->ctl, AT_INO(gap->dir->attr.ino), &list)
-                       : ERR_TOO_BIG;
+    AUTO(list_done) struct list list = {0};
 
-    for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
-        err = complete_child(gap, list.entries[i], checkout);
+    if (names->now > names->past + room_of(checkout)) {
+        return ERR_TOO_BIG;
     }
-    list_done(&list);
-    return err == ERR_STALE ? ERR_BAD_VERSION : err;
+    TRY(list_read(gap->past->ctl, AT_INO(gap->dir->attr.ino), &list));
+    for (size_t i = 0; i < list.count; i++) {
+        TRY(complete_child(gap, list.entries[i], checkout));
+    }
+    return ERR_OK;
 }
 
 static enum err complete(const struct subtree *past, const char *local, struct checkout *checkout)
 {
-    struct gap gap = {
-        .past = past, .local_top = local, .names = calloc(past->count, sizeof *gap.names)};
-    enum err err = gap.names != NULL ? count_names(&gap) : ERR_MEMORY;
+    AUTO(gap_done) struct gap gap = {.past = past, .local_top = local};
 
-    for (size_t i = past->count; err == ERR_OK && i-- > 0;) {
+    TRY(count_names(&gap));
+    for (size_t i = past->count; i-- > 0;) {
+        if (!gap.names[i].may_differ) {
+            continue;
+        }
         gap.dir = &past->nodes[i];
         buffer_clear(&gap.dir_path);
-        if (gap.names[i].may_differ) {
-            err = complete_dir(&gap, &gap.names[i], checkout);
+        enum err err = complete_dir(&gap, &gap.names[i], checkout);
+        if (err != ERR_OK) {
+            return err == ERR_STALE ? ERR_BAD_VERSION : err;
         }
     }
-    free(gap.names);
-    buffer_done(&gap.dir_path);
-    buffer_done(&gap.below);
-    buffer_done(&gap.path);
-    buffer_done(&gap.local);
-    return err;
+    return ERR_OK;
 }
 
 /* ---- a state that the caller knows ---- */
@@ -518,14 +509,17 @@ static uint64_t hash_listing(const struct subtree *subtree)
 /* True if it is certain that the history leaves out no node. */
 static bool is_complete(const struct subtree *past)
 {
-    struct gap gap = {.past = past, .names = calloc(past->count, sizeof *gap.names)};
-    bool has_all = gap.names != NULL && count_names(&gap) == ERR_OK;
+    AUTO(gap_done) struct gap gap = {.past = past};
 
-    for (size_t i = 0; has_all && i < past->count; i++) {
-        has_all = !gap.names[i].may_differ;
+    if (count_names(&gap) != ERR_OK) {
+        return false;
     }
-    free(gap.names);
-    return has_all;
+    for (size_t i = 0; i < past->count; i++) {
+        if (gap.names[i].may_differ) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* ---- the copy ---- */
@@ -536,27 +530,27 @@ static enum err write_part(struct subtree *subtree, const char *local, struct ch
     struct job job = {.subtree = subtree, .checkout = checkout, .top = local};
     enum err err = write_nodes(&job);
 
-    if (err == ERR_OK && subtree->zxid != 0) {
-        err = complete(subtree, local, checkout);
+    buffer_done(&job.data);
+    TRY(err);
+    if (subtree->zxid != 0) {
+        TRY(complete(subtree, local, checkout));
     }
-    if (err == ERR_OK) {
-        err = run_step(&job, write_metadata);
+    TRY(run_step(&job, write_metadata));
+    if (subtree->zxid == 0 && subtree_is_dir(&subtree->nodes[0])) {
+        return verify(subtree);
     }
-    if (err == ERR_OK && subtree->zxid == 0 && subtree_is_dir(&subtree->nodes[0])) {
-        err = verify(subtree);
-    }
-    return err;
+    return ERR_OK;
 }
 
 static enum err begin_copy(struct job *job)
 {
     struct checkout *checkout = job->checkout;
-    enum err err = checkout_make_dir(checkout);
 
-    if (err == ERR_OK && !checkout->saves_space) {
+    TRY(checkout_make_dir(checkout));
+    if (!checkout->saves_space) {
         fetch_begin(&checkout->fetch, checkout->workdir);
     }
-    return err;
+    return ERR_OK;
 }
 
 static enum err end_copy(struct job *job)
@@ -571,12 +565,13 @@ static enum err end_copy(struct job *job)
 static enum err write_copy(struct subtree *subtree, struct checkout *out)
 {
     struct job job = {.subtree = subtree, .checkout = out};
-    enum err err = is_copied(out, &subtree->nodes[0]) ? run_step(&job, begin_copy) : ERR_INVALID;
 
-    if (err == ERR_OK) {
-        err = write_part(subtree, (const char *)out->path.data, out);
-        (void)run_step(&job, end_copy);
+    if (!is_copied(out, &subtree->nodes[0])) {
+        return ERR_INVALID;
     }
+    TRY(run_step(&job, begin_copy));
+    enum err err = write_part(subtree, (const char *)out->path.data, out);
+    (void)run_step(&job, end_copy);
     if (err == ERR_OK && out->has_lost_acl) {
         message_print(LOG_LEVEL_WARN, NULL,
                       "%s: cannot store ACLs there, so some files of the copy have narrower modes; "
@@ -589,20 +584,18 @@ static enum err write_copy(struct subtree *subtree, struct checkout *out)
 enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
                        struct checkout *out)
 {
+    AUTO(subtree_done)
     struct subtree subtree = {.ctl = ctl, .top = (const char *)path->data, .zxid = zxid};
 
-    enum err err = read_part(&subtree, /* below */ "", out);
-    if (err == ERR_OK) {
-        uint64_t listing = hash_listing(&subtree);
-        out->is_file = !subtree_is_dir(&subtree.nodes[0]);
-        out->is_known = zxid != 0 && listing == out->known_listing && is_complete(&subtree);
-        if (!out->is_known) {
-            err = write_copy(&subtree, out);
-        }
-        out->listing = zxid != 0 && out->nodes == subtree.count ? listing : 0;
+    TRY(read_part(&subtree, /* below */ "", out));
+    uint64_t listing = hash_listing(&subtree);
+    out->is_file = !subtree_is_dir(&subtree.nodes[0]);
+    out->is_known = zxid != 0 && listing == out->known_listing && is_complete(&subtree);
+    if (!out->is_known) {
+        TRY(write_copy(&subtree, out));
     }
-    subtree_done(&subtree);
-    return err;
+    out->listing = zxid != 0 && out->nodes == subtree.count ? listing : 0;
+    return ERR_OK;
 }
 
 void checkout_done(struct checkout *checkout)

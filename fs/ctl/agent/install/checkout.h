@@ -66,7 +66,7 @@ struct checkout {
 enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
                        struct checkout *out);
 
-/* Only creates `dir` and sets `path`, for a caller that has the content. Fails with ERR_IO or ERR_MEMORY. */
+/* Only creates `dir` and sets `path`, for a caller that has the content. Fails with ERR_IO. */
 enum err checkout_make_dir(struct checkout *checkout);
 
 /* Removes the directory with all its content, including files added later, and zeroes the struct. */

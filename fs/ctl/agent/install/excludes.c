@@ -82,10 +82,10 @@ static bool check_pattern(const char *pattern, const char *copy, const char *pla
         if (matches_a_name(pattern, copy, place)) {
             return true;
         }
-        (void)buffer_printf(problem,
-                            "'exclude = %s' matches nothing; did you mean '%s'? Write one unquoted "
-                            "pattern on each 'exclude' line, and a backslash before each space",
-                            pattern, word);
+        buffer_printf(problem,
+                      "'exclude = %s' matches nothing; did you mean '%s'? Write one unquoted "
+                      "pattern on each 'exclude' line, and a backslash before each space",
+                      pattern, word);
         return false;
     }
     return true;

@@ -60,30 +60,22 @@ void fetch_begin(struct fetch *fetch, struct workdir *workdir)
     }
 }
 
-static enum err note_needed(struct fetch *fetch, const char *name)
-{
-    return omap_put(fetch->needed, files_name(name), strlen(files_name(name)), "", 0);
-}
-
 static bool find_missing(void *arg)
 {
     struct download *download = arg;
     struct fetch *fetch = download->fetch;
     char name[PATH_MAX];
-    enum err err = ERR_OK;
 
     for (size_t n = 0; n < download->subtree->count; n++) {
         const struct subtree_node *node = &download->subtree->nodes[n];
-        for (size_t i = 0;
-             err == ERR_OK && i < count_chunks(node) && name_chunk(fetch, &node->attr, i, name);
-             i++) {
-            err = note_needed(fetch, name);
-            if (err == ERR_OK && !node->attr.stays_open && access(name, F_OK) != 0) {
-                err = ARRAY_APPEND(&download->missing, (struct chunk){node, i});
+        for (size_t i = 0; i < count_chunks(node) && name_chunk(fetch, &node->attr, i, name); i++) {
+            omap_put(fetch->needed, files_name(name), strlen(files_name(name)), "", 0);
+            if (!node->attr.stays_open && access(name, F_OK) != 0) {
+                ARRAY_APPEND(&download->missing, (struct chunk){node, i});
             }
         }
     }
-    return err == ERR_OK;
+    return true;
 }
 
 static enum err take_chunk(void *arg, size_t chunk, enum err err, const Wire__Answer *answer)
@@ -97,12 +89,9 @@ static enum err take_chunk(void *arg, size_t chunk, enum err err, const Wire__An
         !name_chunk(download->fetch, answer->attr, chunk, name)) {
         return err;
     }
-    if (buffer_append(queue, name, strlen(name) + 1) != ERR_OK ||
-        buffer_append_be64(queue, answer->data.len) != ERR_OK ||
-        buffer_append(queue, answer->data.data, answer->data.len) != ERR_OK) {
-        buffer_clear(queue);
-        return ERR_MEMORY;
-    }
+    buffer_append(queue, name, strlen(name) + 1);
+    buffer_append_be64(queue, answer->data.len);
+    buffer_append(queue, answer->data.data, answer->data.len);
     return ERR_OK;
 }
 
@@ -126,15 +115,13 @@ static bool write_queue(void *arg)
 /* The answers that arrive meanwhile go to a new queue. */
 static bool flush(struct download *download)
 {
-    struct buffer queue = download->queue;
+    AUTO(buffer_done) struct buffer queue = download->queue;
 
     download->queue = (struct buffer){0};
-    bool is_written = blocking_call(download->subtree->ctl, write_queue, &queue);
-    buffer_done(&queue);
-    return is_written;
+    return blocking_call(download->subtree->ctl, write_queue, &queue);
 }
 
-static enum err ask_for_chunk(struct download *download, struct chunk chunk)
+static void ask_for_chunk(struct download *download, struct chunk chunk)
 {
     struct subtree *subtree = download->subtree;
 
@@ -143,7 +130,6 @@ static enum err ask_for_chunk(struct download *download, struct chunk chunk)
                  REQUEST_DATA(AT_JOINED(subtree), .offset = chunk.index * DATA_CHUNK_BYTES,
                               .bytes_max = DATA_CHUNK_BYTES),
                  chunk.index, chunk_bytes(&chunk.node->attr, chunk.index));
-    return ERR_OK;
 }
 
 enum err fetch_missing(struct fetch *fetch, struct subtree *subtree)
@@ -156,32 +142,34 @@ enum err fetch_missing(struct fetch *fetch, struct subtree *subtree)
     if (fetch->needed == NULL) {
         return ERR_OK;
     }
-    enum err err = blocking_call(subtree->ctl, find_missing, &download) ? ERR_OK : ERR_MEMORY;
-    const struct chunk *chunks = download.missing.items;
-    for (size_t i = 0; err == ERR_OK && i < download.missing.count; i++) {
-        err = ask_for_chunk(&download, chunks[i]);
+    (void)blocking_call(subtree->ctl, find_missing, &download);
+    for (size_t i = 0; i < download.missing.count; i++) {
+        ask_for_chunk(&download, download.missing.items[i]);
         if (download.queue.len >= QUEUE_BYTES && !flush(&download)) {
             break;
         }
     }
-    if (pipeline_wait(&download.pipeline) == ERR_CANCELED) {
-        err = ERR_CANCELED;
-    }
+    bool is_canceled = pipeline_wait(&download.pipeline) == ERR_CANCELED;
     (void)flush(&download);
     ARRAY_DONE(&download.missing);
-    return err;
+    return is_canceled ? ERR_CANCELED : ERR_OK;
 }
 
 bool fetch_read(const struct fetch *fetch, const struct subtree_node *node, struct buffer *out)
 {
     char name[PATH_MAX];
-    bool is_kept = fetch->needed != NULL;
 
     buffer_clear(out);
-    for (size_t i = 0; is_kept && i < count_chunks(node); i++) {
-        is_kept = name_chunk(fetch, &node->attr, i, name) && files_read_checked(name, out);
+    if (fetch->needed == NULL) {
+        return false;
     }
-    return is_kept && out->len == node->attr.data_bytes;
+    for (size_t i = 0; i < count_chunks(node); i++) {
+        if (!name_chunk(fetch, &node->attr, i, name) ||
+            !files_read_checked(name, DATA_CHUNK_BYTES, out)) {
+            return false;
+        }
+    }
+    return out->len == node->attr.data_bytes;
 }
 
 static int remove_unless_needed(void *arg, int dir, const char *name)

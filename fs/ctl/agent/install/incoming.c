@@ -60,12 +60,12 @@ static bool get_parent(const struct incoming *incoming, const char *path,
     }
     size_t len = path[0] != '\0' ? strlen(incoming->root) : files_parent_len(incoming->root) + 1;
     (void)files_format(parent, "%.*s", (int)len, incoming->root);
-    int dir = files_open_root(parent);
+    AUTO_CLOSE int dir = files_open_root(parent);
     if (dir < 0) {
         *out = (struct file_permissions){.access = {.uid = geteuid(), .gid = getegid()}};
         return errno == ENOENT || errno == EACCES;
     }
-    return disk_close(dir, files_get_permissions(dir, "", out));
+    return files_get_permissions(dir, "", out);
 }
 
 static enum walk_step stop_at_host_file(void *arg, const char *path, const struct stat *status)
@@ -84,11 +84,11 @@ static bool limit_to_target(const struct incoming *incoming, const char *path,
     char real[PATH_MAX];
     struct file_permissions target;
 
-    if (!files_format(link, "%s%s", incoming->root, path) || realpath(link, real) == NULL) {
+    if (!files_format(link, "%s%s", incoming->root, path) || !files_resolve(link, real)) {
         return false;
     }
-    int root = files_open_root("/");
-    if (!disk_close(root, files_get_permissions(root, real, &target))) {
+    AUTO_CLOSE int root = files_open_root("/");
+    if (!files_get_permissions(root, real, &target)) {
         return false;
     }
     permissions_limit(copy, &target, (struct owner){geteuid(), getegid()});
@@ -199,16 +199,20 @@ static bool choose_permissions(const struct incoming *incoming, struct manifest_
     uint64_t stamp = permissions_stamp(&copy);
     uint32_t mode = copy.access.mode;
     entry->tree_mode = find_wanted_mode(manifest_get(&incoming->names, entry->path), &copy);
-    bool is_done = incoming->rules->keeps_permissions ? follow_host(incoming, entry, &copy)
-                                                      : follow_tree(incoming, entry, &copy);
-    if (is_done && (permissions_stamp(&copy) != stamp || copy.access.mode != mode)) {
-        is_done = set_private(source, entry->path, &copy) &&
-                  files_get_permissions(source, entry->path, &copy) &&
-                  files_fingerprint(source, entry->path, &entry->after);
+    bool is_chosen = incoming->rules->keeps_permissions ? follow_host(incoming, entry, &copy)
+                                                        : follow_tree(incoming, entry, &copy);
+    if (!is_chosen) {
+        return false;
+    }
+    bool differs = permissions_stamp(&copy) != stamp || copy.access.mode != mode;
+    if (differs && (!set_private(source, entry->path, &copy) ||
+                    !files_get_permissions(source, entry->path, &copy) ||
+                    !files_fingerprint(source, entry->path, &entry->after))) {
+        return false;
     }
     entry->shown_mode = copy.access.mode;
     entry->share.stamp = permissions_stamp(&copy);
-    return is_done;
+    return true;
 }
 
 bool incoming_settle(const struct incoming *incoming, struct manifest_entry *entry)
@@ -260,7 +264,7 @@ static enum walk_step take_name(void *arg, const char *path, const struct stat *
         return WALK_SKIP;
     }
     struct manifest_entry *entry = manifest_add(&incoming->names, path, OWNED);
-    if (entry == NULL || !files_fingerprint(incoming->source_fd, path, &entry->after) ||
+    if (!files_fingerprint(incoming->source_fd, path, &entry->after) ||
         (incoming->rules->keeps_permissions && !choose_permissions(incoming, entry))) {
         return WALK_FAIL;
     }
@@ -349,25 +353,20 @@ static bool collect(const struct incoming *incoming, int returning,
         return true;
     }
     if (type == S_IFDIR) {
-        int dir = files_make_parent(incoming->returning_dir, old->path, /* syncs */ false);
-        return dir >= 0 && disk_close(dir, mkdirat(dir, files_name(old->path), S_IRWXU)) == 0;
+        AUTO_CLOSE int dir =
+            files_make_parent(incoming->returning_dir, old->path, /* syncs */ false);
+        return dir >= 0 && mkdirat(dir, files_name(old->path), S_IRWXU) == 0;
     }
-    int root =
+    AUTO_CLOSE int root =
         originals_locate(incoming->store, old->takeover.copy, name) ? files_open_root(name) : -1;
     /* The operator may have removed the copy. */
-    return (root >= 0 && disk_close(root, files_copy(root, old->path, incoming->returning_dir,
-                                                     /* syncs */ false))) ||
+    return (root >= 0 && files_copy(root, old->path, incoming->returning_dir, /* syncs */ false)) ||
            errno == ENOENT;
 }
 
 static enum walk_step list_returning(void *list, const char *path, const struct stat *status)
 {
-    struct manifest_entry *entry = manifest_add(list, path, OWNED);
-
-    if (entry == NULL) {
-        return WALK_FAIL;
-    }
-    entry->after.type = status->st_mode & S_IFMT;
+    manifest_add(list, path, OWNED)->after.type = status->st_mode & S_IFMT;
     return WALK_ON;
 }
 
@@ -398,23 +397,32 @@ static bool settle_returning(const struct incoming *incoming, int returning,
 static bool collect_all(struct incoming *incoming)
 {
     struct manifest *list = &incoming->returning;
-    int root = mkdir(incoming->returning_dir, S_IRWXU) == 0
-                   ? files_open_root(incoming->returning_dir)
-                   : -1;
-    bool is_done = root >= 0;
 
-    for (size_t i = 0; is_done && i < incoming->installed->count; i++) {
-        is_done = collect(incoming, root, &incoming->installed->entries[i]);
+    if (mkdir(incoming->returning_dir, S_IRWXU) != 0) {
+        return false;
     }
-    if (!is_done || rmdir(incoming->returning_dir) == 0) {
-        return disk_close(root, is_done);
+    AUTO_CLOSE int root = files_open_root(incoming->returning_dir);
+    if (root < 0) {
+        return false;
     }
-    is_done = files_walk(incoming->returning_dir, "", list_returning, list);
+    for (size_t i = 0; i < incoming->installed->count; i++) {
+        if (!collect(incoming, root, &incoming->installed->entries[i])) {
+            return false;
+        }
+    }
+    if (rmdir(incoming->returning_dir) == 0) {
+        return true;
+    }
+    if (!files_walk(incoming->returning_dir, "", list_returning, list)) {
+        return false;
+    }
     manifest_sort(list);
-    for (size_t i = 0; is_done && i < list->count; i++) {
-        is_done = settle_returning(incoming, root, &list->entries[i]);
+    for (size_t i = 0; i < list->count; i++) {
+        if (!settle_returning(incoming, root, &list->entries[i])) {
+            return false;
+        }
     }
-    return disk_close(root, is_done);
+    return true;
 }
 
 static bool is_regular(int root, const char *path)
@@ -433,9 +441,9 @@ static bool check_single_template(const struct incoming *incoming)
          is_regular(incoming->source_fd, template))) {
         return true;
     }
-    (void)buffer_printf(incoming->render.problem,
-                        "the version has no regular file %s; deploy it, or correct 'path'",
-                        incoming->rules->template_name);
+    buffer_printf(incoming->render.problem,
+                  "the version has no regular file %s; deploy it, or correct 'path'",
+                  incoming->rules->template_name);
     errno = EINVAL;
     return false;
 }

@@ -50,6 +50,8 @@ struct work {
     struct manifest strays; /* owns the paths in `list` that `manifest` lacks */
 };
 
+#define WORK_CLOSED ((struct work){.place = -1, .source = -1, .returning = -1})
+
 static bool fail(struct install *install, const char *dir, const char *path)
 {
     install->error = errno;
@@ -69,12 +71,12 @@ static const char *store_of(const struct install *install)
 
 /* ---- both directions ---- */
 
-/* The source is ROLLBACK_DIR if `source` is NULL. Call work_close in any case. */
+/* `work` must be WORK_CLOSED. The source is ROLLBACK_DIR if `source` is NULL. Call work_close in any case. */
 static bool work_open(struct work *work, struct install *install, struct manifest *manifest,
                       const char *source)
 {
-    *work = (struct work){
-        .install = install, .manifest = manifest, .place = -1, .source = -1, .returning = -1};
+    work->install = install;
+    work->manifest = manifest;
     if (!workdir_path(install->workdir, ROLLBACK_DIR, work->rollback_dir)) {
         return fail_in_workdir(install);
     }
@@ -98,14 +100,14 @@ static void work_close(struct work *work)
 }
 
 /* A file keeps its labels. A saved one that has no successor brings its own, and a new one gets those of its directory. */
-static bool add_replacement(struct work *work, struct replacement replacement, bool is_saved)
+static void add_replacement(struct work *work, struct replacement replacement, bool is_saved)
 {
     if (replacement.old_type == replacement.new_type) {
         replacement.labels = replacement.new_type == S_IFREG ? work->place : -1;
     } else {
         replacement.labels = is_saved ? replacement.source : -1;
     }
-    return ARRAY_APPEND(&work->list, replacement) == ERR_OK || fail_in_workdir(work->install);
+    ARRAY_APPEND(&work->list, replacement);
 }
 
 static bool carry_out(struct work *work)
@@ -218,8 +220,9 @@ static bool prepare(struct work *work, struct manifest_entry *entry)
                                             .old_type = entry->before.type,
                                             .new_type = entry->after.type,
                                             .source = returns ? work->returning : work->source};
-    return add_replacement(work, replacement,
-                           /* is_saved */ returns && entry->after.type == S_IFREG);
+    add_replacement(work, replacement,
+                    /* is_saved */ returns && entry->after.type == S_IFREG);
+    return true;
 }
 
 static bool note_closed_dirs(struct install *install, const struct manifest *plan)
@@ -231,11 +234,11 @@ static bool note_closed_dirs(struct install *install, const struct manifest *pla
         if (!plan->entries[i].stays_closed) {
             continue;
         }
-        if (!files_format(dir, "%s%s", plan->root, plan->entries[i].path) ||
-            manifest_add(&install->closing, dir, OWNED_BY_HOST) == NULL) {
+        if (!files_format(dir, "%s%s", plan->root, plan->entries[i].path)) {
             return fail_in_workdir(install);
         }
-        (void)buffer_printf(
+        manifest_add(&install->closing, dir, OWNED_BY_HOST);
+        buffer_printf(
             &install->notes,
             "warning: %s stays closed: the tree's wider mode would expose this host's own files; "
             "run chmod on the directory if all users may see them%c",
@@ -299,18 +302,21 @@ static bool plan_and_replace(struct work *work)
 static bool load(struct install *install, const char *name, struct manifest *out)
 {
     char file[PATH_MAX];
-    struct buffer bytes = {0};
+    AUTO(buffer_done) struct buffer bytes = {0};
 
     if (!files_format(file, "%s/%s", store_of(install), name)) {
         return fail_in_workdir(install);
     }
-    bool is_done = (files_read_whole(file, &bytes) && manifest_parse(bytes.data, bytes.len, out)) ||
-                   errno == ENOENT || fail(install, file, "");
-    buffer_done(&bytes);
-    if (is_done && out->count != 0 && out->versions.serial == 0) {
+    if (!files_read_whole(file, MANIFEST_BYTES_MAX, &bytes)) {
+        return errno == ENOENT || fail(install, file, "");
+    }
+    if (!manifest_parse(bytes.data, bytes.len, out)) {
+        return fail(install, file, "");
+    }
+    if (out->count != 0 && out->versions.serial == 0) {
         return originals_import(store_of(install), out) || fail(install, store_of(install), "");
     }
-    return is_done;
+    return true;
 }
 
 /* True if the manifest is about this place. */
@@ -409,30 +415,27 @@ void install_resume(struct install *install)
 
 bool install_show(struct install *install, bool has_check)
 {
-    struct manifest plan = {0};
+    AUTO(manifest_done) struct manifest plan = {0};
     bool is_done = make_plan(install, &plan) &&
                    (changes_show(&install->incoming, &plan, has_check, &install->notes) ||
                     fail(install, install->place, ""));
 
     incoming_close(&install->incoming);
-    manifest_done(&plan);
     return is_done;
 }
 
 bool install_begin(struct install *install)
 {
     size_t notes_len = install->notes.len;
-    struct manifest plan = {0};
-    struct work work;
+    AUTO(manifest_done) struct manifest plan = {0};
+    AUTO(work_close) struct work work = WORK_CLOSED;
 
     memcpy(plan.root, install->incoming.root, sizeof plan.root);
-    bool is_done = work_open(&work, install, &plan, install->source) && plan_and_replace(&work);
-    if (!is_done) {
+    if (!work_open(&work, install, &plan, install->source) || !plan_and_replace(&work)) {
         install->notes.len = notes_len;
+        return false;
     }
-    work_close(&work);
-    manifest_done(&plan);
-    return is_done;
+    return true;
 }
 
 static bool end(struct install *install, bool commits)
@@ -488,8 +491,8 @@ static bool save_newer(struct work *work, const char *path, uint64_t type)
         return false;
     }
     (void)originals_locate(store_of(install), copy, saved);
-    (void)buffer_printf(&install->notes, "rolling back %s%s; the host's edit is saved as %s%s%c",
-                        work->manifest->root, path, saved, path, '\0');
+    buffer_printf(&install->notes, "rolling back %s%s; the host's edit is saved as %s%s%c",
+                  work->manifest->root, path, saved, path, '\0');
     return true;
 }
 
@@ -506,13 +509,14 @@ static bool prepare_rollback(struct work *work, const struct manifest_entry *ent
     if (!files_are_same(now, entry->after) && !save_newer(work, entry->path, now.type)) {
         return false;
     }
-    return add_replacement(work,
-                           (struct replacement){.path = entry->path,
-                                                .old_type = now.type,
-                                                .new_type = entry->before.type,
-                                                .source = work->source,
-                                                .may_move = true},
-                           /* is_saved */ true);
+    add_replacement(work,
+                    (struct replacement){.path = entry->path,
+                                         .old_type = now.type,
+                                         .new_type = entry->before.type,
+                                         .source = work->source,
+                                         .may_move = true},
+                    /* is_saved */ true);
+    return true;
 }
 
 static enum walk_step add_stray(void *arg, const char *path, const struct stat *status)
@@ -523,11 +527,12 @@ static enum walk_step add_stray(void *arg, const char *path, const struct stat *
         return WALK_ON;
     }
     const struct manifest_entry *entry = manifest_add(&work->strays, path, OWNED_BY_HOST);
-    if (entry == NULL || !save_newer(work, path, status->st_mode & S_IFMT)) {
+    if (!save_newer(work, path, status->st_mode & S_IFMT)) {
         return errno == ENOENT ? WALK_SKIP : WALK_FAIL;
     }
     const struct replacement removal = {.path = entry->path, .old_type = status->st_mode & S_IFMT};
-    return add_replacement(work, removal, /* is_saved */ false) ? WALK_ON : WALK_FAIL;
+    add_replacement(work, removal, /* is_saved */ false);
+    return WALK_ON;
 }
 
 /* Saves and removes what others have put into a new directory, if a former file needs its name back. Call this after
@@ -541,28 +546,39 @@ static bool prepare_strays(struct work *work, const struct manifest_entry *entry
            fail(work->install, work->manifest->root, entry->path);
 }
 
+static bool restore_all(struct work *work)
+{
+    const struct manifest *pending = work->manifest;
+
+    for (size_t i = 0; i < pending->count; i++) {
+        const struct manifest_entry *entry = &pending->entries[i];
+        if (!files_are_same(entry->before, entry->after) && !prepare_rollback(work, entry)) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < pending->count; i++) {
+        if (!prepare_strays(work, &pending->entries[i])) {
+            return false;
+        }
+    }
+    return carry_out(work);
+}
+
 bool install_roll_back(struct install *install)
 {
-    struct work work;
+    AUTO(work_close) struct work work = WORK_CLOSED;
 
     if (!install->is_open) {
         return true;
     }
-    bool is_done = work_open(&work, install, &install->pending, NULL);
-    for (size_t i = 0; is_done && i < install->pending.count; i++) {
-        const struct manifest_entry *entry = &install->pending.entries[i];
-        is_done = files_are_same(entry->before, entry->after) || prepare_rollback(&work, entry);
+    if (work_open(&work, install, &install->pending, NULL) && restore_all(&work)) {
+        return true;
     }
-    for (size_t i = 0; is_done && i < install->pending.count; i++) {
-        is_done = prepare_strays(&work, &install->pending.entries[i]);
-    }
-    is_done = is_done && carry_out(&work);
-    if (!is_done && install->error == EBADF) {
+    if (install->error == EBADF) {
         errno = ENOENT;
-        (void)fail(install, work.rollback_dir, "");
+        return fail(install, work.rollback_dir, "");
     }
-    work_close(&work);
-    return is_done;
+    return false;
 }
 
 bool install_abort(struct install *install)
@@ -660,7 +676,7 @@ bool install_find_edits(struct install *install)
 {
     struct manifest *installed = &install->installed;
     struct buffer *names = &install->edited;
-    int root = files_open_root(installed->root);
+    AUTO_CLOSE int root = files_open_root(installed->root);
 
     find_closed_dir(install);
     buffer_clear(names);
@@ -671,11 +687,11 @@ bool install_find_edits(struct install *install)
             look_for_edit(install->rules, root, entry);
         }
         if (entry->is_edited) {
-            (void)buffer_printf(names, "%s%s%s", names->len != 0 ? ", " : "", installed->root,
-                                entry->path);
+            buffer_printf(names, "%s%s%s", names->len != 0 ? ", " : "", installed->root,
+                          entry->path);
         }
     }
-    return disk_close(root, true);
+    return true;
 }
 
 void install_close(struct install *install)

@@ -44,15 +44,9 @@ enum entry_field {
 struct manifest_entry *manifest_add(struct manifest *manifest, const char *path,
                                     enum ownership ownership)
 {
-    if (ARRAY_GROW(manifest->entries, manifest->capacity, manifest->count + 1) != ERR_OK) {
-        return NULL;
-    }
-    char *copy = strdup(path);
-    if (copy == NULL) {
-        return NULL;
-    }
+    ARRAY_GROW(manifest->entries, manifest->capacity, manifest->count + 1);
     manifest->entries[manifest->count] =
-        (struct manifest_entry){.path = copy, .ownership = ownership};
+        (struct manifest_entry){.path = xstrdup(path), .ownership = ownership};
     return &manifest->entries[manifest->count++];
 }
 
@@ -147,45 +141,44 @@ bool manifest_has_same_result(const struct manifest_entry *a, const struct manif
     return memcmp(of_a, of_b, sizeof of_a) == 0;
 }
 
-static bool append_number(struct buffer *out, uint64_t number)
+static void append_text(struct buffer *out, const char *text)
 {
-    return buffer_append_be64(out, number) == ERR_OK;
+    buffer_append(out, text, strlen(text) + 1);
 }
 
-static bool append_text(struct buffer *out, const char *text)
-{
-    return buffer_append(out, text, strlen(text) + 1) == ERR_OK;
-}
-
-static bool encode(const struct manifest *manifest, struct buffer *out)
+static void encode(const struct manifest *manifest, struct buffer *out)
 {
     const struct versions *versions = &manifest->versions;
     uint64_t fields[FIELDS];
-    bool is_done = append_text(out, MAGIC) && append_text(out, manifest->root) &&
-                   append_number(out, manifest->watched) && append_number(out, versions->serial) &&
-                   append_number(out, versions->count);
 
-    for (size_t i = 0; is_done && i < versions->count; i++) {
-        is_done = append_number(out, versions->known[i].hash) &&
-                  append_number(out, versions->known[i].serial);
+    append_text(out, MAGIC);
+    append_text(out, manifest->root);
+    buffer_append_be64(out, manifest->watched);
+    buffer_append_be64(out, versions->serial);
+    buffer_append_be64(out, versions->count);
+    for (size_t i = 0; i < versions->count; i++) {
+        buffer_append_be64(out, versions->known[i].hash);
+        buffer_append_be64(out, versions->known[i].serial);
     }
-    for (size_t i = 0; is_done && i < manifest->count; i++) {
+    for (size_t i = 0; i < manifest->count; i++) {
         to_fields(&manifest->entries[i], fields);
-        is_done = append_text(out, manifest->entries[i].path);
-        for (size_t k = 0; is_done && k < FIELDS; k++) {
-            is_done = append_number(out, fields[k]);
+        append_text(out, manifest->entries[i].path);
+        for (size_t k = 0; k < FIELDS; k++) {
+            buffer_append_be64(out, fields[k]);
         }
     }
-    return is_done;
 }
 
 bool manifest_save(const struct manifest *manifest, const char *file)
 {
-    struct buffer bytes = {0};
-    bool is_done = encode(manifest, &bytes) && disk_replace(file, bytes.data, bytes.len) == 0;
+    AUTO(buffer_done) struct buffer bytes = {.max = MANIFEST_BYTES_MAX};
 
-    buffer_done(&bytes);
-    return is_done;
+    encode(manifest, &bytes);
+    if (bytes.err != ERR_OK) {
+        errno = EFBIG;
+        return false;
+    }
+    return disk_replace(file, bytes.data, bytes.len) == 0;
 }
 
 /* Returns the text at *at and advances behind it, or returns NULL. */
@@ -248,11 +241,8 @@ static bool take_entry(const uint8_t *bytes, size_t len, size_t *at, size_t fiel
         errno = EBADMSG;
         return false;
     }
-    struct manifest_entry *entry = manifest_add(out, path, (enum ownership)fields[FIELD_OWNERSHIP]);
-    if (entry != NULL) {
-        from_fields(fields, entry);
-    }
-    return entry != NULL;
+    from_fields(fields, manifest_add(out, path, (enum ownership)fields[FIELD_OWNERSHIP]));
+    return true;
 }
 
 bool manifest_parse(const uint8_t *bytes, size_t len, struct manifest *out)

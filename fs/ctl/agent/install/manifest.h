@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The list of the files that an installation owns or changes, in memory and on disk. On failure, the functions return
- * false or NULL, and set errno.
+ * false, and set errno.
  */
 #pragma once
 
+#include "common/base/limits.h"
 #include "fs/ctl/agent/install/takeover.h"
 #include "fs/ctl/core/local/files.h"
+
+#define MANIFEST_BYTES_MAX (256u * MIB) /* of its file; enough for a million names */
 
 enum ownership {
     OWNED_BY_HOST, /* the file is removed, or left or given back to the host */
@@ -57,7 +60,7 @@ bool manifest_owns(const struct manifest *manifest, const char *path);
 /* True if the next installation can take one entry for the other. */
 bool manifest_has_same_result(const struct manifest_entry *a, const struct manifest_entry *b);
 
-/* Replaces the file atomically and durably. */
+/* Replaces the file atomically and durably. Fails with EFBIG beyond MANIFEST_BYTES_MAX. */
 bool manifest_save(const struct manifest *manifest, const char *file);
 
 /* Fills an empty manifest with the content of such a file. Fails with EBADMSG, also for a path that leaves the root. */

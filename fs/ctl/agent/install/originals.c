@@ -12,7 +12,7 @@
 
 #include <xxhash.h>
 
-#include "common/base/disk.h"
+#include "common/base/scope.h"
 
 #define REPLACED    "/replaced"
 #define PERMISSIONS "/permissions"
@@ -44,15 +44,14 @@ static bool find_occupant(int root, const char *path, struct fingerprint *out, b
 {
     char first[PATH_MAX];
     size_t len = files_parent_len(path);
-    int dir = files_open_deepest(root, path, &len);
+    AUTO_CLOSE int dir = files_open_deepest(root, path, &len);
 
     if (dir < 0) {
         return false;
     }
     len += 1 + strcspn(path + len + 1, "/");
     *out_is_at_path = path[len] == '\0';
-    return disk_close(dir, files_format(first, "%.*s", (int)len, path) &&
-                               files_fingerprint(root, first, out));
+    return files_format(first, "%.*s", (int)len, path) && files_fingerprint(root, first, out);
 }
 
 /* Gives the file UNFINISHED the first number that is free, or has an equal copy. */
@@ -73,19 +72,20 @@ static bool number_copy(const char *store, int root, const char *path, uint64_t 
             return false;
         }
     } while (occupant.type != 0 && !(is_at_path && files_are_same(occupant, file)));
-    int dir = files_make_parent(store, name, /* syncs */ true);
+    AUTO_CLOSE int dir = files_make_parent(store, name, /* syncs */ true);
     if (dir < 0) {
         return false;
     }
     bool is_there =
         occupant.type != 0 || renameat(root, files_name(UNFINISHED), dir, files_name(name)) == 0;
-    return disk_close(dir, is_there && fsync(dir) == 0);
+    return is_there && fsync(dir) == 0;
 }
 
 bool originals_save(const char *store, int place, const char *path, uint64_t *out_copy)
 {
     char unfinished[PATH_MAX];
-    int root = files_format(unfinished, "%s" UNFINISHED, store) ? files_open_root(store) : -1;
+    AUTO_CLOSE int root =
+        files_format(unfinished, "%s" UNFINISHED, store) ? files_open_root(store) : -1;
 
     if (root < 0) {
         return false;
@@ -95,15 +95,14 @@ bool originals_save(const char *store, int place, const char *path, uint64_t *ou
                                /* syncs */ true) &&
                    number_copy(store, root, path, out_copy);
     files_remove_all(unfinished);
-    return disk_close(root, is_done);
+    return is_done;
 }
 
 static bool get_permissions(const char *store, const char *name, struct file_permissions *out)
 {
-    int root = files_open_root(store);
+    AUTO_CLOSE int root = files_open_root(store);
 
-    return (root >= 0 || errno == ENOENT) &&
-           disk_close(root, files_get_permissions(root, name, out));
+    return (root >= 0 || errno == ENOENT) && files_get_permissions(root, name, out);
 }
 
 bool originals_get_permissions(const char *store, uint64_t copy, const char *path,
@@ -124,16 +123,16 @@ bool originals_remember(const char *store, const char *path,
         return true;
     }
     name_permissions(path, permissions->type, name);
-    int dir = files_make_parent(store, name, /* syncs */ true);
+    AUTO_CLOSE int dir = files_make_parent(store, name, /* syncs */ true);
     if (dir < 0) {
         return false;
     }
     int result = S_ISDIR(permissions->type) ? mkdirat(dir, files_name(name), S_IRWXU)
                                             : mknodat(dir, files_name(name), S_IFREG | S_IRUSR, 0);
-    return disk_close(dir, (result == 0 || errno == EEXIST) &&
-                               files_set_permissions(dir, name + strlen(PERMISSIONS), permissions,
-                                                     /* syncs */ true) &&
-                               fsync(dir) == 0);
+    return (result == 0 || errno == EEXIST) &&
+           files_set_permissions(dir, name + strlen(PERMISSIONS), permissions,
+                                 /* syncs */ true) &&
+           fsync(dir) == 0;
 }
 
 bool originals_recall(const char *store, uint64_t copy, const char *path, uint32_t type,

@@ -6,7 +6,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <mntent.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,6 +17,7 @@
 
 #include "common/base/disk.h"
 #include "common/base/limits.h"
+#include "common/host/mounted.h"
 #include "common/node/path.h"
 
 /* A directory or an excluded file that exceeds this is mounted, not copied. It may have uploads, or be a log. */
@@ -67,38 +67,37 @@ static bool can_copy(const struct install *install, const char *path, const stru
            files_walk(install->place, path, weigh, &bytes);
 }
 
+/* One call of visit_mounts. */
+struct mount_search {
+    char top[PATH_MAX];
+    bool (*visit)(const char *mountpoint, const char *top);
+};
+
+static bool stops_at_mount(void *arg, const struct mounted *mounted)
+{
+    const struct mount_search *search = arg;
+
+    return path_is_within(mounted->path, strlen(mounted->path), search->top, strlen(search->top)) &&
+           !search->visit(mounted->path, search->top);
+}
+
 /* Calls `visit` for the mounts at and below a path, until it returns false. `top` is that path without links. Returns false
  * in that case, or if the mounts are unknown. */
-static bool visit_mounts(const char *path,
-                         bool (*visit)(const struct mntent *entry, const char *top))
+static bool visit_mounts(const char *path, bool (*visit)(const char *mountpoint, const char *top))
 {
-    char real[PATH_MAX];
-    char line[4 * PATH_MAX];
-    struct mntent entry;
-    FILE *mounts = realpath(path, real) != NULL ? setmntent("/proc/self/mounts", "re") : NULL;
-    bool is_done = true;
+    struct mount_search search = {.visit = visit};
 
-    if (mounts == NULL) {
-        return false;
-    }
-    while (is_done && getmntent_r(mounts, &entry, line, sizeof line) != NULL) {
-        is_done = !path_is_within(entry.mnt_dir, strlen(entry.mnt_dir), real, strlen(real)) ||
-                  visit(&entry, real);
-    }
-    int error = errno;
-    (void)endmntent(mounts);
-    errno = error;
-    return is_done;
+    return files_resolve(path, search.top) && mounted_each(PROC_SELF, stops_at_mount, &search) == 0;
 }
 
-static bool is_top(const struct mntent *entry, const char *top)
+static bool is_top(const char *mountpoint, const char *top)
 {
-    return strcmp(entry->mnt_dir, top) == 0;
+    return strcmp(mountpoint, top) == 0;
 }
 
-static bool is_not_top(const struct mntent *entry, const char *top)
+static bool is_not_top(const char *mountpoint, const char *top)
 {
-    return !is_top(entry, top);
+    return !is_top(mountpoint, top);
 }
 
 /* An overlay would hide the mounts below its directory. A file gets the overlay of its parent. */
@@ -112,10 +111,10 @@ static bool can_overlay(const char *place, const char *path, mode_t type)
 
 static bool clone_from(const char *dir, const char *path, int copy)
 {
-    int root = files_open_root(dir);
+    AUTO_CLOSE int root = files_open_root(dir);
 
-    return root >= 0 && disk_close(root, files_clone(root, /* labels */ root, path, copy, path + 1,
-                                                     /* syncs */ false));
+    return root >= 0 &&
+           files_clone(root, /* labels */ root, path, copy, path + 1, /* syncs */ false);
 }
 
 /* Clones a file or an empty directory of `dir` into the copy. If `dir` is NULL, makes a mount point. Borrows the
@@ -133,15 +132,12 @@ static bool borrow(const struct borrowing *from, const char *dir, const char *pa
         return false;
     }
     struct manifest_entry *entry = manifest_add(&preview->borrowed, path, OWNED_BY_HOST);
-    if (entry == NULL) {
-        return false;
-    }
     bool is_made = false;
     if (dir == NULL) {
         /* A directory is installed with these permissions if the check renders a file into it. */
         bool overlays = can_overlay(preview->install->place, path, type);
-        is_made = manifest_add(&preview->mounted, path, overlays ? OWNED : OWNED_BY_HOST) != NULL &&
-                  files_make_mount_point(from->copy, path + 1, is_dir) &&
+        manifest_add(&preview->mounted, path, overlays ? OWNED : OWNED_BY_HOST);
+        is_made = files_make_mount_point(from->copy, path + 1, is_dir) &&
                   (!is_dir || clone_from(preview->install->place, path, from->copy) ||
                    fchmodat(from->copy, path + 1, S_IRWXU, 0) == 0);
     } else {
@@ -209,7 +205,7 @@ static bool make_scratch(struct preview *preview)
 
     return files_format(name, "%s/quorumctl-XXXXXX",
                         workdir_temporary(preview->install->workdir)) &&
-           mkdtemp(name) != NULL && realpath(name, preview->scratch) != NULL;
+           mkdtemp(name) != NULL && files_resolve(name, preview->scratch);
 }
 
 bool preview_begin(void *arg)
@@ -225,11 +221,12 @@ bool preview_begin(void *arg)
     if (install->is_file) {
         return true;
     }
-    struct borrowing from = {.preview = preview, .copy = files_open_root(preview->copy)};
-    return from.copy >= 0 &&
-           disk_close(from.copy,
-                      borrow_originals(&from) && (preview->stand_in.way != NULL ||
-                                                  files_walk(install->place, "", visit, &from)));
+    AUTO_CLOSE int copy = files_open_root(preview->copy);
+    struct borrowing from = {.preview = preview, .copy = copy};
+    if (copy < 0 || !borrow_originals(&from)) {
+        return false;
+    }
+    return preview->stand_in.way != NULL || files_walk(install->place, "", visit, &from);
 }
 
 /* Descriptors name the layers, because a comma or a colon in a path would split the options. Closes them. */
@@ -285,17 +282,16 @@ static bool overlay_file(const struct preview *preview, size_t index, const char
 }
 
 /* The table also lists mounts that others have covered. Their paths lead nowhere, or to no mount point. */
-static bool make_read_only(const struct mntent *entry, const char *top)
+static bool make_read_only(const char *mountpoint, const char *top)
 {
     struct statvfs status;
     (void)top;
 
-    if (statvfs(entry->mnt_dir, &status) != 0) {
+    if (statvfs(mountpoint, &status) != 0) {
         return errno == ENOENT || errno == ENOTCONN || errno == ESTALE || errno == EACCES;
     }
     unsigned long kept = status.f_flag & (MS_NOSUID | MS_NODEV | MS_NOEXEC);
-    return mount("none", entry->mnt_dir, NULL, MS_REMOUNT | MS_BIND | MS_RDONLY | kept, NULL) ==
-               0 ||
+    return mount("none", mountpoint, NULL, MS_REMOUNT | MS_BIND | MS_RDONLY | kept, NULL) == 0 ||
            errno == EINVAL;
 }
 
@@ -321,15 +317,19 @@ static bool mount_entry(const struct preview *preview, int copy, size_t index, c
 static bool mount_large(const struct preview *preview, const char *copy)
 {
     char target[PATH_MAX];
-    int root = files_open_root(copy);
-    bool is_done = root >= 0;
+    AUTO_CLOSE int root = files_open_root(copy);
 
-    for (size_t i = 0; is_done && i < preview->mounted.count; i++) {
-        const struct manifest_entry *entry = &preview->mounted.entries[i];
-        is_done = files_format(target, "%s%s", preview->install->place, entry->path) &&
-                  mount_entry(preview, root, i, target);
+    if (root < 0) {
+        return false;
     }
-    return disk_close(root, is_done);
+    for (size_t i = 0; i < preview->mounted.count; i++) {
+        const struct manifest_entry *entry = &preview->mounted.entries[i];
+        if (!files_format(target, "%s%s", preview->install->place, entry->path) ||
+            !mount_entry(preview, root, i, target)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 bool preview_enter(void *arg)
@@ -354,13 +354,12 @@ bool preview_enter(void *arg)
 static void give_back(int copy, const char *path)
 {
     struct stat status;
-    int dir = files_open_dir(copy, path, files_parent_len(path));
+    AUTO_CLOSE int dir = files_open_dir(copy, path, files_parent_len(path));
 
     if (dir >= 0 && fstatat(dir, files_name(path), &status, AT_SYMLINK_NOFOLLOW) == 0 &&
         (S_ISDIR(status.st_mode) || status.st_mtime == 0)) {
         (void)unlinkat(dir, files_name(path), S_ISDIR(status.st_mode) ? AT_REMOVEDIR : 0);
     }
-    (void)disk_close(dir, 0);
 }
 
 /* `sed -i` writes even the files in which it finds nothing. If the watch took such a file over, the next change would
@@ -373,8 +372,10 @@ static bool ignore_if_unchanged(int copy, const struct manifest_entry *entry,
     if (!files_fingerprint(copy, entry->path, &now)) {
         return false;
     }
-    return now.type == 0 || now.type == S_IFDIR || now.hash != entry->before.hash ||
-           manifest_add(ignored, entry->path, OWNED_BY_HOST) != NULL;
+    if (now.type != 0 && now.type != S_IFDIR && now.hash == entry->before.hash) {
+        manifest_add(ignored, entry->path, OWNED_BY_HOST);
+    }
+    return true;
 }
 
 /* An overlay leaves a device for each removed name, and a copy of each file that was opened for writing. */
@@ -383,16 +384,16 @@ static enum walk_step sort_out_overlay(void *arg, const char *path, const struct
     const struct borrowing *from = arg;
     struct fingerprint live;
     struct fingerprint now;
-    int place = files_open_root(from->preview->install->place);
+    AUTO_CLOSE int place = files_open_root(from->preview->install->place);
 
-    if (!disk_close(place, files_fingerprint(place, path, &live)) ||
-        !files_fingerprint(from->copy, path, &now)) {
+    if (!files_fingerprint(place, path, &live) || !files_fingerprint(from->copy, path, &now)) {
         return WALK_FAIL;
     }
     if (S_ISDIR(status->st_mode)) {
-        bool is_done = live.type != S_IFDIR ||
-                       manifest_add(&from->preview->borrowed, path, OWNED_BY_HOST) != NULL;
-        return is_done ? WALK_ON : WALK_FAIL;
+        if (live.type == S_IFDIR) {
+            manifest_add(&from->preview->borrowed, path, OWNED_BY_HOST);
+        }
+        return WALK_ON;
     }
     bool stays = !S_ISCHR(status->st_mode) && !files_are_same(live, now);
     return stays || unlinkat(from->copy, path + 1, 0) == 0 ? WALK_ON : WALK_FAIL;
@@ -419,7 +420,7 @@ bool preview_end(void *arg)
 {
     struct preview *preview = arg;
     struct manifest *ignored = &preview->install->ignored;
-    int copy = files_open_root(preview->copy);
+    AUTO_CLOSE int copy = files_open_root(preview->copy);
     bool is_done = (copy >= 0 || preview->borrowed.count == 0) && sort_out_overlays(preview, copy);
 
     manifest_done(ignored);
@@ -434,5 +435,5 @@ bool preview_end(void *arg)
     }
     manifest_done(&preview->borrowed);
     manifest_done(&preview->mounted);
-    return disk_close(copy, is_done);
+    return is_done;
 }

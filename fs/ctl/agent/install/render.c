@@ -35,11 +35,11 @@ struct work {
     bool may_miss_names;   /* a template that this agent does not install has a mistake */
 };
 
-/* Turns the error of a pure function into errno. */
+/* Turns the refusal of a pure function into errno. */
 static bool is_ok(enum err err)
 {
     if (err != ERR_OK) {
-        errno = err == ERR_CONFIG ? EINVAL : ENOMEM;
+        errno = EINVAL;
     }
     return err == ERR_OK;
 }
@@ -58,8 +58,7 @@ static bool read_file(int fd, const struct stat *status, size_t bytes_max, struc
 
     buffer_clear(out);
     do {
-        uint8_t *room = buffer_reserve(out, block);
-        len = room != NULL ? pread(fd, room, block, (off_t)out->len) : -1;
+        len = pread(fd, buffer_reserve(out, block), block, (off_t)out->len);
         out->len += len > 0 ? (size_t)len : 0;
     } while (len > 0 && out->len != (size_t)status->st_size && out->len <= bytes_max);
     return len >= 0;
@@ -83,8 +82,7 @@ static bool is_closed(const char *file, const struct stat *status)
 {
     char path[PATH_MAX];
     struct stat dir;
-    bool is_open =
-        !permissions_are_closed(S_IFREG, status->st_mode) && realpath(file, path) != NULL;
+    bool is_open = !permissions_are_closed(S_IFREG, status->st_mode) && files_resolve(file, path);
 
     while (is_open && files_parent_len(path) != 0) {
         path[files_parent_len(path)] = '\0';
@@ -96,28 +94,21 @@ static bool is_closed(const char *file, const struct stat *status)
 static bool read_host_values(const char *name, struct host_values *out, struct buffer *problem)
 {
     struct stat status;
-    int fd = open(name, O_RDONLY | O_NOCTTY | READ_FLAGS);
+    AUTO_CLOSE int fd = open(name, O_RDONLY | O_NOCTTY | READ_FLAGS);
 
     if (fd < 0 || fstat(fd, &status) != 0 ||
         (S_ISREG(status.st_mode) && !read_file(fd, &status, INI_BYTES_MAX, &out->bytes))) {
-        (void)is_ok(values_refuse(problem, name, 0,
-                                  "%s; the agent's setting 'values' names this file; create it or "
-                                  "make it readable, and reload the agent",
-                                  strerror(errno)));
-    } else if (!S_ISREG(status.st_mode)) {
-        (void)refuse(problem, name, TEMPLATE_NOT_REGULAR);
-    } else {
-        out->is_read = true;
-        out->is_secret = is_closed(name, &status);
+        return is_ok(values_refuse(problem, name, 0,
+                                   "%s; the agent's setting 'values' names this file; create it or "
+                                   "make it readable, and reload the agent",
+                                   strerror(errno)));
     }
-    return disk_close(fd, out->is_read);
-}
-
-static bool copy_host_values(const struct host_values *given, struct host_values *out)
-{
-    out->is_secret = given->is_secret;
-    out->is_read = is_ok(buffer_append(&out->bytes, given->bytes.data, given->bytes.len));
-    return out->is_read;
+    if (!S_ISREG(status.st_mode)) {
+        return refuse(problem, name, TEMPLATE_NOT_REGULAR);
+    }
+    out->is_read = true;
+    out->is_secret = is_closed(name, &status);
+    return true;
 }
 
 static bool add_host_values(struct values *values, const char *name, const struct host_values *own,
@@ -139,10 +130,15 @@ static bool need_host_values(struct work *work)
         return true;
     }
     render->needs_host_values = true;
-    bool is_read = render->given_values != NULL
-                       ? copy_host_values(render->given_values, own)
-                       : read_host_values(render->values_file, own, render->problem);
-    return is_read && add_host_values(&work->values, render->values_file, own, render->problem);
+    const struct host_values *given = render->given_values;
+    if (given != NULL) {
+        own->is_read = true;
+        own->is_secret = given->is_secret;
+        buffer_append(&own->bytes, given->bytes.data, given->bytes.len);
+    } else if (!read_host_values(render->values_file, own, render->problem)) {
+        return false;
+    }
+    return add_host_values(&work->values, render->values_file, own, render->problem);
 }
 
 static void warn_of_unknown_name(struct work *work, const struct value *value)
@@ -153,15 +149,15 @@ static void warn_of_unknown_name(struct work *work, const struct value *value)
 
     if (meant != NULL) {
         render->has_typo = true;
-        (void)buffer_printf(render->notes,
-                            "warning: %s:%d: no template uses '%s', and '%s' has its default; "
-                            "is the name mistyped?%c",
-                            render->values_file, line, value->name, meant, '\0');
+        buffer_printf(render->notes,
+                      "warning: %s:%d: no template uses '%s', and '%s' has its default; "
+                      "is the name mistyped?%c",
+                      render->values_file, line, value->name, meant, '\0');
     } else if (render->lists_unknown) {
-        (void)buffer_printf(render->notes,
-                            "warning: %s:%d: no template uses '%s'; correct it, unless it is for "
-                            "another agent%c",
-                            render->values_file, line, value->name, '\0');
+        buffer_printf(render->notes,
+                      "warning: %s:%d: no template uses '%s'; correct it, unless it is for "
+                      "another agent%c",
+                      render->values_file, line, value->name, '\0');
     }
 }
 
@@ -187,7 +183,7 @@ static void warn_of_host_file(const struct work *work)
         return;
     }
     if (!render->host_values.is_secret) {
-        (void)buffer_printf(
+        buffer_printf(
             render->notes,
             "warning: %s is readable by all users, so its values appear in logs and rendered files "
             "are not made private; if it holds a secret, run chmod 600%c",
@@ -196,10 +192,10 @@ static void warn_of_host_file(const struct work *work)
     for (size_t i = 0; i < work->values.sections.count && count < SECTIONS_SHOWN; i++) {
         const struct values_section *section = &work->values.sections.items[i];
         if (section->origin == VALUES_OF_HOST && !section->is_for_host) {
-            (void)buffer_printf(render->notes,
-                                "warning: %s:%d: this section does not match the name %s, so its "
-                                "values do not apply; remove its heading if they should%c",
-                                render->values_file, section->number, render->host, '\0');
+            buffer_printf(render->notes,
+                          "warning: %s:%d: this section does not match the name %s, so its "
+                          "values do not apply; remove its heading if they should%c",
+                          render->values_file, section->number, render->host, '\0');
             count++;
         }
     }
@@ -218,15 +214,14 @@ static bool take_version_values(struct work *work, const char *path, enum values
     if (!S_ISREG(status.st_mode)) {
         return refuse(render->problem, name, TEMPLATE_NOT_REGULAR);
     }
-    int fd = openat(render->copy_fd, name, O_RDONLY | READ_FLAGS);
-    if (fd < 0 || !disk_close(fd, read_file(fd, &status, INI_BYTES_MAX, &work->text))) {
+    AUTO_CLOSE int fd = openat(render->copy_fd, name, O_RDONLY | READ_FLAGS);
+    if (fd < 0 || !read_file(fd, &status, INI_BYTES_MAX, &work->text)) {
         return false;
     }
     add_source(work, path, &status);
     bool is_secrets = origin == VALUES_OF_SECRETS;
-    if (is_secrets &&
-        !is_ok(buffer_append(&render->secrets_file, work->text.data, work->text.len))) {
-        return false;
+    if (is_secrets) {
+        buffer_append(&render->secrets_file, work->text.data, work->text.len);
     }
     const struct values_file file = {.name = name,
                                      .bytes = &work->text,
@@ -248,17 +243,17 @@ static bool read_installed(const struct render *render, const char *path, struct
     if (entry->ownership == OWNED_BY_HOST || (render->is_current && entry->is_rendered)) {
         return false;
     }
-    int dir = files_open_dir(render->place_fd, path, files_parent_len(path));
-    int fd =
-        dir >= 0
-            ? disk_close(dir, openat(dir, files_name(path), O_RDONLY | O_NOFOLLOW | READ_FLAGS))
-            : -1;
-    return fd >= 0 && disk_close(fd, fstat(fd, &status) == 0 && S_ISREG(status.st_mode) &&
-                                         read_file(fd, &status, TEMPLATE_RESULT_BYTES_MAX, out));
+    AUTO_CLOSE int dir = files_open_dir(render->place_fd, path, files_parent_len(path));
+    if (dir < 0) {
+        return false;
+    }
+    AUTO_CLOSE int fd = openat(dir, files_name(path), O_RDONLY | O_NOFOLLOW | READ_FLAGS);
+    return fd >= 0 && fstat(fd, &status) == 0 && S_ISREG(status.st_mode) &&
+           read_file(fd, &status, TEMPLATE_RESULT_BYTES_MAX, out);
 }
 
 /* The host's file may have changed while no agent ran. The service still knows the installed secrets, and may print them. */
-static bool find_earlier_secrets(struct work *work, const struct template_file *file,
+static void find_earlier_secrets(struct work *work, const struct template_file *file,
                                  const char *result)
 {
     AUTO(buffer_done) struct buffer earlier = {0};
@@ -266,7 +261,6 @@ static bool find_earlier_secrets(struct work *work, const struct template_file *
     if (read_installed(work->render, result, &earlier)) {
         template_find_secrets(file, &work->values, &earlier, &work->result);
     }
-    return true;
 }
 
 /* Sets work->result for the template in work->text. */
@@ -297,7 +291,10 @@ static bool make_result(struct work *work, const char *path, const char *result,
                                    "all results together exceed %u MiB; watch subdirectories",
                                    (unsigned)(RELOAD_BYTES_MAX / MIB)));
     }
-    return !*out_has_secret || !render->reads_earlier || find_earlier_secrets(work, &file, result);
+    if (*out_has_secret && render->reads_earlier) {
+        find_earlier_secrets(work, &file, result);
+    }
+    return true;
 }
 
 static bool change_mode(int root, const char *path, uint32_t added, uint32_t removed)
@@ -348,10 +345,10 @@ static void note_closing(const struct render *render, const char *result, mode_t
                       permissions_are_closed(S_IFREG, installed.access.mode);
 
     if (!render->is_current && !was_closed && !permissions_are_closed(S_IFREG, mode)) {
-        (void)buffer_printf(render->notes,
-                            "%s has a secret, so it is closed to others: the mode %03o becomes "
-                            "%03o; 'owner' chooses the group that may read it%c",
-                            result + 1, mode & ACCESSPERMS, mode & (S_IRWXU | S_IRWXG), '\0');
+        buffer_printf(render->notes,
+                      "%s has a secret, so it is closed to others: the mode %03o becomes "
+                      "%03o; 'owner' chooses the group that may read it%c",
+                      result + 1, mode & ACCESSPERMS, mode & (S_IRWXU | S_IRWXG), '\0');
     }
 }
 
@@ -362,25 +359,27 @@ static bool render_one(struct work *work, const char *result)
     int root = work->render->copy_fd;
     uint32_t removed = 0;
     bool has_secret = false;
-    int fd =
-        files_format(path, "%s" TEMPLATE_SUFFIX, result) ? open_template(root, path, &removed) : -1;
 
+    if (!files_format(path, "%s" TEMPLATE_SUFFIX, result)) {
+        return false;
+    }
+    AUTO_CLOSE int fd = open_template(root, path, &removed);
     if (fd < 0 || fstat(fd, &status) != 0 ||
         !read_file(fd, &status, FILE_BYTES_LIMIT, &work->text)) {
-        return disk_close(fd, false);
+        return false;
     }
     add_source(work, path, &status);
     if (!make_result(work, path, result, &has_secret)) {
-        return disk_close(fd, false);
+        return false;
     }
     /* The file is closed to others before it gets a secret. */
     if (has_secret) {
         note_closing(work->render, result, status.st_mode & ~removed);
         removed |= status.st_mode & S_IRWXO;
     }
-    bool is_written = remove_bits(root, path, fd, status.st_mode, removed) &&
-                      overwrite(fd, &work->text, &work->result);
-    return disk_close(fd, is_written) && renameat(root, path + 1, root, result + 1) == 0;
+    return remove_bits(root, path, fd, status.st_mode, removed) &&
+           overwrite(fd, &work->text, &work->result) &&
+           renameat(root, path + 1, root, result + 1) == 0;
 }
 
 /* ---- the copy ---- */
@@ -393,16 +392,16 @@ static enum walk_step list_template(void *arg, const char *path, const struct st
 
     if (files_parent_len(path) != 0 && strcmp(files_name(path), VALUES_NAME) == 0 &&
         !subtree_patterns_cover(render->excludes, path, /* is_dir */ false)) {
-        (void)buffer_printf(render->notes,
-                            "warning: %s is installed like any other file, and its values are "
-                            "ignored; move them into the " VALUES_NAME " at the top of 'path'%c",
-                            path + 1, '\0');
+        buffer_printf(render->notes,
+                      "warning: %s is installed like any other file, and its values are "
+                      "ignored; move them into the " VALUES_NAME " at the top of 'path'%c",
+                      path + 1, '\0');
     }
     if (files_parent_len(path) != 0 && secrets_is_path(path) && !S_ISDIR(status->st_mode)) {
-        (void)buffer_printf(render->notes,
-                            "warning: %s is left out; only the " SECRETS_NAME
-                            " at the top of 'path' gives values%c",
-                            path + 1, '\0');
+        buffer_printf(render->notes,
+                      "warning: %s is left out; only the " SECRETS_NAME
+                      " at the top of 'path' gives values%c",
+                      path + 1, '\0');
         return unlinkat(render->copy_fd, path + 1, 0) == 0 ? WALK_ON : WALK_FAIL;
     }
     if (len == 0) {
@@ -417,7 +416,8 @@ static enum walk_step list_template(void *arg, const char *path, const struct st
         (void)refuse(render->problem, path + 1, TEMPLATE_HAS_RESULT);
         return WALK_FAIL;
     }
-    return manifest_add(&render->templates, result, OWNED) != NULL ? WALK_ON : WALK_FAIL;
+    manifest_add(&render->templates, result, OWNED);
+    return WALK_ON;
 }
 
 /* This problem replaces any other, because a lost section can be the cause of a missing value. */
@@ -439,15 +439,15 @@ static bool check_name(const struct work *work)
 static enum walk_step read_other_template(void *arg, const char *path, const struct stat *status)
 {
     struct work *work = arg;
-    struct buffer problem = {0};
+    AUTO(buffer_done) struct buffer problem = {0};
 
     /* A change of these names alone must run no command. */
     work->render->stamp += XXH3_64bits_withSeed(path, strlen(path), status->st_mode);
     if (!S_ISREG(status->st_mode)) {
         return WALK_ON;
     }
-    int fd = openat(work->render->copy_fd, path + 1, O_RDONLY | READ_FLAGS);
-    if (fd < 0 || !disk_close(fd, read_file(fd, status, FILE_BYTES_LIMIT, &work->text))) {
+    AUTO_CLOSE int fd = openat(work->render->copy_fd, path + 1, O_RDONLY | READ_FLAGS);
+    if (fd < 0 || !read_file(fd, status, FILE_BYTES_LIMIT, &work->text)) {
         return WALK_FAIL;
     }
     add_source(work, path, status);
@@ -455,7 +455,6 @@ static enum walk_step read_other_template(void *arg, const char *path, const str
                        &problem) != ERR_OK) {
         work->may_miss_names = true;
     }
-    buffer_done(&problem);
     return WALK_ON;
 }
 
@@ -477,23 +476,42 @@ static bool take_other_templates(struct work *work)
     return true;
 }
 
+static bool render_all(struct work *work)
+{
+    struct render *render = work->render;
+
+    if (!take_other_templates(work) || !files_walk(render->copy, "", list_template, render) ||
+        !take_version_values(work, "/" VALUES_NAME, VALUES_OF_VERSION) ||
+        !take_version_values(work, "/" SECRETS_NAME, VALUES_OF_SECRETS)) {
+        return false;
+    }
+    manifest_sort(&render->templates);
+    for (size_t i = 0; i < render->templates.count; i++) {
+        if (!render_one(work, render->templates.entries[i].path)) {
+            return false;
+        }
+    }
+    return work->may_miss_names ||
+           is_ok(values_check_use(&work->values, VALUES_NAME, render->problem));
+}
+
+static void work_done(struct work *work)
+{
+    int error = errno;
+
+    values_done(&work->values);
+    buffer_done(&work->text);
+    buffer_done(&work->result);
+    errno = error;
+}
+
 bool render_copy(struct render *render)
 {
-    struct work work = {.render = render};
+    AUTO(work_done) struct work work = {.render = render};
 
     values_init(&work.values, render->host);
-    bool is_done = take_other_templates(&work) &&
-                   files_walk(render->copy, "", list_template, render) &&
-                   take_version_values(&work, "/" VALUES_NAME, VALUES_OF_VERSION) &&
-                   take_version_values(&work, "/" SECRETS_NAME, VALUES_OF_SECRETS);
-
-    manifest_sort(&render->templates);
-    for (size_t i = 0; is_done && i < render->templates.count; i++) {
-        is_done = render_one(&work, render->templates.entries[i].path);
-    }
-    is_done = is_done && (work.may_miss_names ||
-                          is_ok(values_check_use(&work.values, VALUES_NAME, render->problem)));
-    is_done = check_name(&work) && is_done;
+    bool is_rendered = render_all(&work);
+    bool is_done = check_name(&work) && is_rendered;
     if (!render->is_current) {
         warn_of_host_file(&work);
     }
@@ -501,14 +519,9 @@ bool render_copy(struct render *render)
         warn_of_unknown_names(&work);
         own_values_note(&work.values, &render->rendered);
     }
-    int error = errno;
-    if (render->secrets != NULL && work.values.secrets != NULL) {
+    if (render->secrets != NULL) {
         omap_take(render->secrets, work.values.secrets);
     }
-    values_done(&work.values);
-    buffer_done(&work.text);
-    buffer_done(&work.result);
-    errno = error;
     return is_done;
 }
 
@@ -533,11 +546,10 @@ void render_read_secrets(const char *host, const char *values_file, struct omap 
 bool render_read_values(const char *values_file, struct values *values)
 {
     struct host_values own = {0};
-    struct buffer problem = {0};
+    AUTO(buffer_done) struct buffer problem = {0};
     bool is_done = read_host_values(values_file, &own, &problem) &&
                    add_host_values(values, values_file, &own, &problem);
 
     buffer_done(&own.bytes);
-    buffer_done(&problem);
     return is_done;
 }

@@ -30,30 +30,27 @@ static bool is_prepared(const struct replacement *entry)
     return entry->new_type != 0 && entry->new_type != S_IFDIR;
 }
 
-/* Closes `dir`, which may be -1. */
-static int enter(int dir, const char *name)
-{
-    return dir < 0 ? -1
-                   : disk_close(dir,
-                                openat(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-}
-
 static int open_parent(const struct run *run, const struct replacement *entry)
 {
     return files_open_dir(run->root, entry->path, files_parent_len(entry->path));
 }
 
+/* `dir` may be the -1 of a failed open, whose errno then stays. */
+static int open_staging(int dir, const char *name)
+{
+    return dir >= 0 ? openat(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
+}
+
 static bool stage(const struct run *run, struct replacement *entry)
 {
     entry->staging_len = files_parent_len(entry->path);
-    int dir = files_open_deepest(run->root, entry->path, &entry->staging_len);
-    if (dir >= 0 && mkdirat(dir, run->staging, S_IRWXU) != 0 && errno != EEXIST) {
-        return disk_close(dir, false);
+    AUTO_CLOSE int dir = files_open_deepest(run->root, entry->path, &entry->staging_len);
+    if (dir < 0 || (mkdirat(dir, run->staging, S_IRWXU) != 0 && errno != EEXIST)) {
+        return false;
     }
-    dir = enter(dir, run->staging);
-    return dir >= 0 &&
-           disk_close(dir, files_clone(entry->source, entry->labels, entry->path, dir, run->name,
-                                       /* syncs */ true));
+    AUTO_CLOSE int staging = open_staging(dir, run->staging);
+    return staging >= 0 && files_clone(entry->source, entry->labels, entry->path, staging,
+                                       run->name, /* syncs */ true);
 }
 
 static bool prepare(const struct run *run, struct replacement *entry)
@@ -69,14 +66,14 @@ static bool prepare(const struct run *run, struct replacement *entry)
 static bool move_source(const struct replacement *entry, int dir)
 {
     const char *name = files_name(entry->path);
-    int from = files_open_dir(entry->source, entry->path, files_parent_len(entry->path));
+    AUTO_CLOSE int from = files_open_dir(entry->source, entry->path, files_parent_len(entry->path));
     bool is_done = from >= 0 && utimensat(from, name, NULL, AT_SYMLINK_NOFOLLOW) == 0 &&
                    renameat(from, name, dir, name) == 0;
 
     if (!is_done && errno == EXDEV) {
         errno = ENOSPC;
     }
-    return disk_close(from, is_done);
+    return is_done;
 }
 
 static bool remove_old(const struct run *run, struct replacement *entry)
@@ -86,9 +83,8 @@ static bool remove_old(const struct run *run, struct replacement *entry)
     if (entry->old_type == 0 || (entry->new_type != 0 && was_dir == (entry->new_type == S_IFDIR))) {
         return true;
     }
-    int dir = open_parent(run, entry);
-    if (dir >= 0 &&
-        disk_close(dir, unlinkat(dir, files_name(entry->path), was_dir ? AT_REMOVEDIR : 0)) == 0) {
+    AUTO_CLOSE int dir = open_parent(run, entry);
+    if (dir >= 0 && unlinkat(dir, files_name(entry->path), was_dir ? AT_REMOVEDIR : 0) == 0) {
         return true;
     }
     return errno == ENOENT ||
@@ -102,20 +98,19 @@ static bool put_new(const struct run *run, struct replacement *entry)
     if (entry->new_type == 0) {
         return true;
     }
-    int dir = open_parent(run, entry);
+    AUTO_CLOSE int dir = open_parent(run, entry);
     if (dir < 0) {
         return false;
     }
     if (!is_prepared(entry)) {
-        return disk_close(dir, files_clone(entry->source, entry->labels, entry->path, dir, name,
-                                           /* syncs */ true));
+        return files_clone(entry->source, entry->labels, entry->path, dir, name, /* syncs */ true);
     }
     if (entry->moves) {
-        return disk_close(dir, move_source(entry, dir));
+        return move_source(entry, dir);
     }
-    int from = enter(files_open_dir(run->root, entry->path, entry->staging_len), run->staging);
-    return disk_close(dir,
-                      from >= 0 && disk_close(from, renameat(from, run->name, dir, name)) == 0);
+    AUTO_CLOSE int ancestor = files_open_dir(run->root, entry->path, entry->staging_len);
+    AUTO_CLOSE int staging = open_staging(ancestor, run->staging);
+    return staging >= 0 && renameat(staging, run->name, dir, name) == 0;
 }
 
 static bool clean(const struct run *run, struct replacement *entry)
@@ -132,8 +127,8 @@ static bool sync_parent(const struct run *run, struct replacement *entry)
         memcmp(entry[-1].path, entry->path, len) == 0) {
         return true;
     }
-    int dir = open_parent(run, entry);
-    return dir >= 0 ? disk_close(dir, fsync(dir)) == 0 : errno == ENOENT;
+    AUTO_CLOSE int dir = open_parent(run, entry);
+    return dir >= 0 ? fsync(dir) == 0 : errno == ENOENT;
 }
 
 /* Returns the entry for which the step has failed, or NULL. */
@@ -169,10 +164,13 @@ const struct replacement *replace_all(int root, const char *staging, struct repl
 void replace_clean(int root, const char *staging, const char *path, size_t len)
 {
     int error = errno;
-    int parent = files_open_dir(root, path, len);
-    int fd = parent >= 0 ? enter(fcntl(parent, F_DUPFD_CLOEXEC, 0), staging) : -1;
+    AUTO_CLOSE int parent = files_open_dir(root, path, len);
+    int fd = open_staging(parent, staging);
     DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
 
+    if (dir == NULL && errno == ENOMEM) {
+        memory_exhausted();
+    }
     if (dir != NULL) {
         for (const struct dirent *entry = NULL; (entry = readdir(dir)) != NULL;) {
             (void)unlinkat(fd, entry->d_name, 0);
@@ -182,6 +180,5 @@ void replace_clean(int root, const char *staging, const char *path, size_t len)
     } else {
         (void)disk_close(fd, 0);
     }
-    (void)disk_close(parent, 0);
     errno = error;
 }

@@ -14,45 +14,46 @@
 #define INSTALLED "name"
 #define TRIED     "name-tried"
 
+#define MACHINE_BYTES_MAX 4096u /* an id has 33 */
+
 /* Machines without an id count as the same one. A needless refusal is harmless; wrong values are not. */
-static bool put_machine(struct buffer *out)
+static void put_machine(struct buffer *out)
 {
-    (void)files_read_whole("/etc/machine-id", out);
-    return buffer_printf(out, " ") == ERR_OK;
+    (void)files_read_whole("/etc/machine-id", MACHINE_BYTES_MAX, out);
+    buffer_append_u8(out, ' ');
 }
 
 static void read_name(const char *dir, const char *file, char out[static HOST_NAME_BYTES_MAX + 1])
 {
     char path[PATH_MAX];
-    struct buffer machine = {0};
-    struct buffer saved = {0};
+    AUTO(buffer_done) struct buffer machine = {0};
+    AUTO(buffer_done) struct buffer saved = {0};
 
     out[0] = '\0';
-    if (files_format(path, "%s/%s", dir, file) && files_read_whole(path, &saved) &&
-        put_machine(&machine) && saved.len > machine.len &&
-        memcmp(saved.data, machine.data, machine.len) == 0) {
+    put_machine(&machine);
+    if (files_format(path, "%s/%s", dir, file) &&
+        files_read_whole(path, machine.len + HOST_NAME_BYTES_MAX, &saved) &&
+        saved.len > machine.len && memcmp(saved.data, machine.data, machine.len) == 0) {
         (void)snprintf(out, HOST_NAME_BYTES_MAX + 1, "%.*s", (int)(saved.len - machine.len),
                        (const char *)saved.data + machine.len);
     }
-    buffer_done(&saved);
-    buffer_done(&machine);
 }
 
 static void write_name(const char *dir, const char *file, const char *name)
 {
     char path[PATH_MAX];
     char saved[HOST_NAME_BYTES_MAX + 1];
-    struct buffer text = {0};
+    AUTO(buffer_done) struct buffer text = {0};
 
     read_name(dir, file, saved);
     if (strcmp(saved, name) == 0 || !files_format(path, "%s/%s", dir, file)) {
         return;
     }
-    if (name[0] == '\0' || !put_machine(&text) || buffer_printf(&text, "%s", name) != ERR_OK ||
-        disk_replace(path, text.data, text.len) != 0) {
+    put_machine(&text);
+    buffer_printf(&text, "%s", name);
+    if (name[0] == '\0' || disk_replace(path, text.data, text.len) != 0) {
         (void)unlink(path); /* The name in it is outdated. */
     }
-    buffer_done(&text);
 }
 
 void saved_name_read(const char *dir, const char *name, struct saved_names *out)

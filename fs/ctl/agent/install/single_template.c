@@ -61,10 +61,6 @@ bool single_template_pick(struct checkout *copy, const char *template_name)
     }
     copy->is_file = true;
     buffer_clear(&copy->path);
-    if (buffer_printf(&copy->path, "%s/%s", (const char *)copy->dir.data, copy->file_name) !=
-        ERR_OK) {
-        copy->local_errno = ENOMEM;
-        return false;
-    }
+    buffer_printf(&copy->path, "%s/%s", (const char *)copy->dir.data, copy->file_name);
     return true;
 }

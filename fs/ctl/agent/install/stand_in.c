@@ -34,9 +34,10 @@ static bool open_pair(struct stand_in *stand_in, struct pair *out)
     return out->dir >= 0;
 }
 
-static bool close_pair(const struct pair *pair, bool result)
+static void close_pair(const struct pair *pair)
 {
-    return disk_close(pair->ancestor, disk_close(pair->dir, result));
+    (void)disk_close(pair->ancestor, 0);
+    (void)disk_close(pair->dir, 0);
 }
 
 /* True for the place and the directories above it. */
@@ -59,7 +60,7 @@ static bool find_ancestor(struct stand_in *stand_in, const char *place)
         path[files_parent_len(path)] = '\0';
     } while (path[0] != '\0' && access(path, F_OK) != 0);
     stand_in->way = place + strlen(path);
-    if (realpath(path[0] != '\0' ? path : "/", stand_in->ancestor) == NULL) {
+    if (!files_resolve(path[0] != '\0' ? path : "/", stand_in->ancestor)) {
         return false;
     }
     if (strcmp(stand_in->ancestor, "/") == 0) {
@@ -82,11 +83,8 @@ static bool add_entry(const struct pair *pair, const struct dirent *listed)
     if (status.st_mode == 0 && fstatat(pair->ancestor, name, &status, AT_SYMLINK_NOFOLLOW) != 0) {
         return errno == ENOENT;
     }
-    struct manifest_entry *entry = manifest_add(&pair->stand_in->entries, path, OWNED_BY_HOST);
-    if (entry == NULL) {
-        return false;
-    }
-    entry->before.type = status.st_mode & S_IFMT;
+    manifest_add(&pair->stand_in->entries, path, OWNED_BY_HOST)->before.type =
+        status.st_mode & S_IFMT;
     if (S_ISLNK(status.st_mode)) {
         return files_clone(pair->ancestor, /* labels */ -1, path, pair->dir, name,
                            /* syncs */ false) ||
@@ -130,7 +128,7 @@ static bool make_way(const struct pair *pair, bool is_dir)
 
 bool stand_in_make(struct stand_in *stand_in, const char *place, bool is_dir, const char *dir)
 {
-    struct pair pair;
+    AUTO(close_pair) struct pair pair = {.ancestor = -1, .dir = -1};
 
     if (access(place, F_OK) == 0) {
         return true;
@@ -139,10 +137,8 @@ bool stand_in_make(struct stand_in *stand_in, const char *place, bool is_dir, co
         !files_format(stand_in->dir, "%s", dir)) {
         return false;
     }
-    bool is_done =
-        open_pair(stand_in, &pair) && add_entries(&pair) && make_way(&pair, is_dir) &&
-        files_clone(pair.ancestor, /* labels */ -1, "", pair.dir, ".", /* syncs */ false);
-    return close_pair(&pair, is_done);
+    return open_pair(stand_in, &pair) && add_entries(&pair) && make_way(&pair, is_dir) &&
+           files_clone(pair.ancestor, /* labels */ -1, "", pair.dir, ".", /* syncs */ false);
 }
 
 /* ---- in the namespace ---- */
@@ -166,14 +162,18 @@ bool stand_in_enter(const struct stand_in *stand_in)
         return true;
     }
     /* One entry may contain the stand-in. Its mount must not repeat all the others. */
-    bool is_done = mount(dir, dir, NULL, MS_BIND, NULL) == 0 &&
-                   mount("none", dir, NULL, MS_UNBINDABLE, NULL) == 0 && chdir(dir) == 0;
-    for (size_t i = 0; is_done && i < stand_in->entries.count; i++) {
+    if (mount(dir, dir, NULL, MS_BIND, NULL) != 0 ||
+        mount("none", dir, NULL, MS_UNBINDABLE, NULL) != 0 || chdir(dir) != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < stand_in->entries.count; i++) {
         const struct manifest_entry *entry = &stand_in->entries.entries[i];
-        is_done = entry->before.type == S_IFLNK || mount_entry(stand_in, entry->path);
+        if (entry->before.type != S_IFLNK && !mount_entry(stand_in, entry->path)) {
+            return false;
+        }
     }
     /* A process does not see a mount over its own root. */
-    return is_done && mount("none", ".", NULL, MS_PRIVATE, NULL) == 0 &&
+    return mount("none", ".", NULL, MS_PRIVATE, NULL) == 0 &&
            mount(".", is_root ? "/" : stand_in->ancestor, NULL, MS_MOVE, NULL) == 0 &&
            (!is_root || chroot(".") == 0);
 }
@@ -193,25 +193,22 @@ static enum walk_step carry_over(void *arg, const char *path, const struct stat 
     if (is_on_way(stand_in, path)) {
         return WALK_ON;
     }
-    int dir =
-        files_format(parent, "%s%.*s/", stand_in->ancestor, (int)files_parent_len(path), path) &&
-                files_make_root(parent, 0755)
-            ? files_open_root(parent)
-            : -1;
-    bool is_done = dir >= 0 && disk_close(dir, files_clone(pair->dir, /* labels */ -1, path, dir,
-                                                           files_name(path), /* syncs */ false));
+    if (!files_format(parent, "%s%.*s/", stand_in->ancestor, (int)files_parent_len(path), path) ||
+        !files_make_root(parent, 0755)) {
+        return WALK_FAIL;
+    }
+    AUTO_CLOSE int dir = files_open_root(parent);
+    bool is_done = dir >= 0 && files_clone(pair->dir, /* labels */ -1, path, dir, files_name(path),
+                                           /* syncs */ false);
     return is_done || errno == EEXIST ? WALK_ON : WALK_FAIL;
 }
 
 bool stand_in_end(struct stand_in *stand_in)
 {
-    struct pair pair;
-    bool is_done = true;
+    AUTO(close_pair) struct pair pair = {.ancestor = -1, .dir = -1};
+    bool is_done = stand_in->dir[0] == '\0' ||
+                   (open_pair(stand_in, &pair) && files_walk(stand_in->dir, "", carry_over, &pair));
 
-    if (stand_in->dir[0] != '\0') {
-        is_done = open_pair(stand_in, &pair) && files_walk(stand_in->dir, "", carry_over, &pair);
-        is_done = close_pair(&pair, is_done);
-    }
     manifest_done(&stand_in->entries);
     return is_done;
 }

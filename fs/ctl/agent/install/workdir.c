@@ -55,7 +55,7 @@ bool workdir_open(struct workdir *workdir, const char *state)
     if (state == NULL) {
         return files_format(workdir->temporary, "%s", ctl_temporary_dir("/tmp"));
     }
-    if (!files_make_root(state, S_IRWXU) || realpath(state, real) == NULL ||
+    if (!files_make_root(state, S_IRWXU) || !files_resolve(state, real) ||
         !files_format(workdir->path, "%s/" WORKDIR_NAME, real) ||
         !workdir_path(workdir, COPY_NAME, workdir->temporary)) {
         return false;

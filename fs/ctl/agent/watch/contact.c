@@ -36,10 +36,10 @@ static void note_contact(struct contact *contact, const char *server, uint64_t n
 
 static void note_loss(struct contact *contact, const struct client_status *status)
 {
-    struct buffer buffer = {0};
+    AUTO(buffer_done) struct buffer buffer = {0};
 
     if (status->state == CLIENT_READY) {
-        (void)buffer_printf(&buffer, "%s knows no leader", status->server);
+        buffer_printf(&buffer, "%s knows no leader", status->server);
     } else {
         client_explain(contact->ctl->client, &buffer);
     }
@@ -50,7 +50,6 @@ static void note_loss(struct contact *contact, const struct client_status *statu
     }
     contact->is_lost = true;
     show(contact, "No contact with the ensemble:", why);
-    buffer_done(&buffer);
 }
 
 static void on_timer(uv_timer_t *timer)

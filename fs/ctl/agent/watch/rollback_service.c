@@ -11,7 +11,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/check.h"
 #include "fs/ctl/core/message.h"
 
 #define VARIABLE "QUORUMFS_UNDOER"
@@ -20,17 +19,17 @@ void rollback_service_offer(bool is_offered, struct buffer *out_name)
 {
     int file = -1;
 
-    if (is_offered &&
-        buffer_printf(out_name, "%s/quorumctl-XXXXXX", ctl_temporary_dir("/tmp")) == ERR_OK) {
+    if (is_offered) {
+        buffer_printf(out_name, "%s/quorumctl-XXXXXX", ctl_temporary_dir("/tmp"));
         file = mkostemp((char *)out_name->data, O_CLOEXEC);
     }
     if (file < 0) {
         buffer_clear(out_name);
-        CHECK(unsetenv(VARIABLE) == 0);
+        ctl_set_variable(VARIABLE, NULL);
         return;
     }
     (void)close(file);
-    CHECK(setenv(VARIABLE, (const char *)out_name->data, /* overwrite */ 1) == 0);
+    ctl_set_variable(VARIABLE, (const char *)out_name->data);
 }
 
 bool rollback_service_has_accepted(struct buffer *name)
@@ -48,7 +47,8 @@ bool rollback_service_has_accepted(struct buffer *name)
 void rollback_service_accept(void)
 {
     const char *name = getenv(VARIABLE);
-    int file = name != NULL ? open(name, O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC) : -1;
+    AUTO_CLOSE int file =
+        name != NULL ? open(name, O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC) : -1;
     struct stat status;
 
     if (file < 0) {
@@ -58,5 +58,4 @@ void rollback_service_accept(void)
     if (fstat(file, &status) == 0 && status.st_size == 0 && ftruncate(file, 1) != 0) {
         message_print(LOG_LEVEL_ERROR, NULL, VARIABLE ": %s", strerror(errno));
     }
-    (void)close(file);
 }

@@ -233,7 +233,7 @@ static void resolve_from(const char *path, size_t len, char out[static PATH_MAX]
     char real[PATH_MAX] = "";
 
     (void)files_format(head, "%.*s", (int)len, path);
-    while (head[0] != '\0' && realpath(head, real) == NULL) {
+    while (head[0] != '\0' && !files_resolve(head, real)) {
         head[files_parent_len(head)] = '\0';
     }
     (void)files_format(out, "%s%s", head[0] != '\0' ? real : "", path + strlen(head));
@@ -521,22 +521,21 @@ static bool take_file(struct ctl *ctl, struct watch_options *out)
 {
     struct ini *file = &out->file;
     struct ini_line line;
-    struct buffer error = {0};
+    AUTO(buffer_done) struct buffer error = {0};
     struct seen_keys seen = {.count = 0};
-    enum err err = ini_read(out->watch_file, /* is_secret */ false, file, &error);
-    bool is_valid = err == ERR_OK;
 
-    file->verbatim_keys = command_keys;
     ctl->options_file = out->watch_file;
     ctl->options_line = &file->line;
-    while (is_valid && ini_next(file, &line, &error)) {
-        is_valid = take_line(ctl, &line, &seen, out);
+    if (ini_read(out->watch_file, /* is_secret */ false, file, &error) != ERR_OK) {
+        return BAD_USAGE(ctl, "%s", (const char *)error.data);
     }
-    if (err != ERR_OK || error.len != 0) {
-        is_valid = BAD_USAGE(ctl, "%s", error.len != 0 ? (const char *)error.data : err_text(err));
+    file->verbatim_keys = command_keys;
+    while (ini_next(file, &line, &error)) {
+        if (!take_line(ctl, &line, &seen, out)) {
+            return false;
+        }
     }
-    buffer_done(&error);
-    return is_valid;
+    return error.len == 0 || BAD_USAGE(ctl, "%s", (const char *)error.data);
 }
 
 /* An agent must not guess its name, and its unit must fail at the start if it cannot know its servers. */

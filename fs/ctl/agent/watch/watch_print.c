@@ -20,14 +20,12 @@
 #define WRITE_POLL_MS 50    /* how often the connection is serviced while stdout blocks */
 
 /* Appends an object as one line, and frees it. */
-static enum err append_json(struct buffer *lines, json_t *object)
+static void append_json(struct buffer *lines, json_t *object)
 {
-    char *text = json_dumps(object, JSON_COMPACT | JSON_PRESERVE_ORDER);
-    enum err err = text != NULL ? buffer_printf(lines, "%s\n", text) : ERR_MEMORY;
+    AUTO_FREE char *text = memory_or_end(json_dumps(object, JSON_COMPACT | JSON_PRESERVE_ORDER));
 
-    free(text);
+    buffer_printf(lines, "%s\n", text);
     json_decref(object);
-    return err;
 }
 
 static json_t *change_json(const Wire__Change *change)
@@ -43,11 +41,12 @@ static void print_changes(void *arg, Wire__Change *const *changes, size_t count)
 {
     struct watching *watching = arg;
 
-    for (size_t i = 0;
-         watching->err == ERR_OK && i < count && !(watching->once && watching->lines.len != 0);
-         i++) {
-        watching->err = watching->ctl->json ? append_json(&watching->lines, change_json(changes[i]))
-                                            : watch_text_change(changes[i], "/", &watching->lines);
+    for (size_t i = 0; i < count && !(watching->once && watching->lines.len != 0); i++) {
+        if (watching->ctl->json) {
+            append_json(&watching->lines, change_json(changes[i]));
+        } else {
+            watch_text_change(changes[i], "/", &watching->lines);
+        }
     }
 }
 
@@ -55,12 +54,11 @@ static void print_gap(void *arg, uint64_t from, uint64_t to)
 {
     struct watching *watching = arg;
 
-    if (watching->err == ERR_OK && watching->ctl->json) {
-        watching->err =
-            append_json(&watching->lines, OBJECT(FIELD("zxid", to), FIELD("event", "gap"),
-                                                 FIELD("from", from), FIELD("to", to)));
-    } else if (watching->err == ERR_OK) {
-        watching->err = watch_text_gap(from, to, &watching->lines);
+    if (watching->ctl->json) {
+        append_json(&watching->lines, OBJECT(FIELD("zxid", to), FIELD("event", "gap"),
+                                             FIELD("from", from), FIELD("to", to)));
+    } else {
+        watch_text_gap(from, to, &watching->lines);
     }
 }
 

@@ -30,7 +30,9 @@ static void on_failed(void *arg, enum err err)
 
 static void note_turned(struct watching *watching, uint64_t zxid)
 {
-    watching->turned_zxid = watching->turned_zxid != 0 ? watching->turned_zxid : zxid;
+    if (watching->turned_zxid == 0) {
+        watching->turned_zxid = zxid;
+    }
 }
 
 static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
@@ -113,18 +115,15 @@ static void end_hops(struct watching *watching)
 
 static enum err watch_hops(struct watching *watching, uint64_t since_zxid)
 {
-    enum err err = ERR_OK;
-
     end_hops(watching);
-    for (const char *hop = NULL;
-         err == ERR_OK && (hop = watching_next_hop(watching, hop)) != NULL;) {
+    for (const char *hop = NULL; (hop = watching_next_hop(watching, hop)) != NULL;) {
         const struct client_watch_options options = options_for(watching, hop, since_zxid);
-        err = client_watch(watching->ctl->client, &options,
-                           &watching->hop_watches[watching->hop_count]);
-        watching->hop_count += err == ERR_OK ? 1 : 0;
+        TRY(client_watch(watching->ctl->client, &options,
+                         &watching->hop_watches[watching->hop_count]));
+        watching->hop_count++;
     }
     ask_hops(watching);
-    return err;
+    return ERR_OK;
 }
 
 static enum err watch_target(struct watching *watching, uint64_t since_zxid)
@@ -140,13 +139,8 @@ static enum err watch_target(struct watching *watching, uint64_t since_zxid)
     options.gap = on_gap;
     options.progress = on_progress;
     buffer_clear(&watching->target);
-    enum err err = buffer_printf(&watching->target, "%s", options.path);
-    if (err == ERR_OK) {
-        err = client_watch(ctl->client, &options, &watch);
-    }
-    if (err != ERR_OK) {
-        return err;
-    }
+    buffer_printf(&watching->target, "%s", options.path);
+    TRY(client_watch(ctl->client, &options, &watch));
     if (watching->watch != NULL) {
         client_watch_end(watching->watch);
         client_watch_more(watch);
@@ -171,7 +165,8 @@ static enum err begin(struct watching *watching, uint64_t since_zxid)
     if (ctl->interrupted) {
         return ERR_OK;
     }
-    return err == ERR_OK ? watch_target(watching, since_zxid) : err;
+    TRY(err);
+    return watch_target(watching, since_zxid);
 }
 
 /* Waits until a replica has reported the zxid at which the stream begins. */
@@ -209,7 +204,7 @@ void watching_start(struct watching *watching, uint64_t since_zxid)
 enum err watching_follow(struct watching *watching, uint64_t since_zxid)
 {
     struct ctl *ctl = watching->ctl;
-    struct buffer hops = {0};
+    AUTO(buffer_done) struct buffer hops = {0};
 
     watching->turned_zxid = 0;
     enum err err = resolve_path(
@@ -218,12 +213,13 @@ enum err watching_follow(struct watching *watching, uint64_t since_zxid)
         buffer_done(&watching->hops);
         watching->hops = hops;
         hops = (struct buffer){0};
-        watching->err = watching->err != ERR_OK ? watching->err : watch_hops(watching, since_zxid);
+        if (watching->err == ERR_OK) {
+            watching->err = watch_hops(watching, since_zxid);
+        }
     }
     if (err == ERR_OK && watching->err == ERR_OK && !is_equal(&ctl->path, &watching->target)) {
         watching->err = watch_target(watching, since_zxid);
     }
-    buffer_done(&hops);
     return err;
 }
 

@@ -32,12 +32,6 @@ struct source {
     char target[PATH_MAX]; /* of a symbolic link */
 };
 
-static bool close_with(int fd, bool result)
-{
-    (void)disk_close(fd, 0);
-    return result;
-}
-
 /* ---- paths ---- */
 
 bool files_format(char out[static PATH_MAX], const char *format, ...)
@@ -52,6 +46,17 @@ bool files_format(char out[static PATH_MAX], const char *format, ...)
         errno = ENAMETOOLONG;
     }
     return len < PATH_MAX;
+}
+
+bool files_resolve(const char *path, char out[static PATH_MAX])
+{
+    if (realpath(path, out) != NULL) {
+        return true;
+    }
+    if (errno == ENOMEM) {
+        memory_exhausted();
+    }
+    return false;
 }
 
 int files_open_root(const char *root_path)
@@ -129,23 +134,29 @@ const char *files_name(const char *path)
 
 /* ---- one file ---- */
 
+static void source_close(const struct source *source)
+{
+    (void)disk_close(source->fd, 0);
+}
+
+/* Call source_close in any case. */
 static bool source_open(int root, const char *path, struct source *out)
 {
     const char *name = files_name(path);
-    int dir = files_open_dir(root, path, files_parent_len(path));
+    AUTO_CLOSE int dir = files_open_dir(root, path, files_parent_len(path));
 
     *out = (struct source){.fd = -1};
     if (dir < 0 || fstatat(dir, name, &out->status, AT_SYMLINK_NOFOLLOW) != 0) {
-        return close_with(dir, false);
+        return false;
     }
     if (S_ISLNK(out->status.st_mode)) {
-        return close_with(dir, readlinkat(dir, name, out->target, sizeof out->target - 1) >= 0);
+        return readlinkat(dir, name, out->target, sizeof out->target - 1) >= 0;
     }
     if (!S_ISREG(out->status.st_mode) && !S_ISDIR(out->status.st_mode)) {
-        return close_with(dir, true);
+        return true;
     }
-    out->fd = disk_close(dir, openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
-    return (out->fd >= 0 && fstat(out->fd, &out->status) == 0) || close_with(out->fd, false);
+    out->fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    return out->fd >= 0 && fstat(out->fd, &out->status) == 0;
 }
 
 static size_t count_acls(const struct source *source)
@@ -160,7 +171,7 @@ static bool means_no_acl(int error)
 
 bool files_fingerprint(int root, const char *path, struct fingerprint *out)
 {
-    struct source source;
+    AUTO(source_close) struct source source = {.fd = -1};
     uint8_t bytes[BLOCK_BYTES];
     ssize_t len = 0;
 
@@ -184,7 +195,7 @@ bool files_fingerprint(int root, const char *path, struct fingerprint *out)
         hash = XXH3_64bits_withSeed(bytes, (size_t)len, hash);
     }
     *out = (struct fingerprint){.type = mode & S_IFMT, .hash = hash, .content = content};
-    return close_with(source.fd, len == 0);
+    return len == 0;
 }
 
 bool files_are_same(struct fingerprint a, struct fingerprint b)
@@ -220,13 +231,13 @@ static bool read_permissions(const struct source *source, struct file_permission
 
 bool files_get_permissions(int root, const char *path, struct file_permissions *out)
 {
-    struct source source;
+    AUTO(source_close) struct source source = {.fd = -1};
 
     if (root < 0 || !source_open(root, path, &source)) {
         *out = (struct file_permissions){0};
         return root < 0 || errno == ENOENT;
     }
-    return close_with(source.fd, read_permissions(&source, out));
+    return read_permissions(&source, out);
 }
 
 /* Only root may give a file away, and only to ids that its user namespace knows. */
@@ -275,7 +286,7 @@ static bool write_permissions(int to, const struct file_permissions *permissions
 bool files_set_permissions(int root, const char *path, const struct file_permissions *permissions,
                            bool syncs)
 {
-    struct source file;
+    AUTO(source_close) struct source file = {.fd = -1};
 
     if (!source_open(root, path, &file)) {
         return false;
@@ -284,9 +295,8 @@ bool files_set_permissions(int root, const char *path, const struct file_permiss
         return is_tolerable(fchownat(root, path + 1, permissions->access.uid,
                                      permissions->access.gid, AT_SYMLINK_NOFOLLOW));
     }
-    return close_with(file.fd, is_tolerable(fchown(file.fd, geteuid(), (gid_t)-1)) &&
-                                   write_permissions(file.fd, permissions) &&
-                                   (!syncs || fsync(file.fd) == 0));
+    return is_tolerable(fchown(file.fd, geteuid(), (gid_t)-1)) &&
+           write_permissions(file.fd, permissions) && (!syncs || fsync(file.fd) == 0);
 }
 
 /* ---- copies ---- */
@@ -320,7 +330,7 @@ static bool copy_labels(int from, int to)
     return len >= 0 || errno == ENOTSUP;
 }
 
-static bool copy_data(int from, int to)
+bool files_copy_data(int from, int to)
 {
     uint8_t bytes[BLOCK_BYTES];
     ssize_t len = 0;
@@ -347,23 +357,22 @@ static bool clone_source(const struct source *source, int labelled, int to, cons
     if (is_dir && mkdirat(to, name, S_IRWXU) != 0 && errno != EEXIST) {
         return false;
     }
-    int fd = openat(to, name, is_dir ? OPEN_DIR : O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    return close_with(fd, fd >= 0 && (is_dir || copy_data(source->fd, fd)) &&
-                              copy_labels(labelled, fd) && read_permissions(source, &permissions) &&
-                              write_permissions(fd, &permissions) && (!syncs || fsync(fd) == 0));
+    AUTO_CLOSE int fd =
+        openat(to, name, is_dir ? OPEN_DIR : O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    return fd >= 0 && (is_dir || files_copy_data(source->fd, fd)) && copy_labels(labelled, fd) &&
+           read_permissions(source, &permissions) && write_permissions(fd, &permissions) &&
+           (!syncs || fsync(fd) == 0);
 }
 
 bool files_clone(int root, int labels, const char *path, int to, const char *name, bool syncs)
 {
-    struct source source;
-    struct source labelled = {.fd = -1};
+    AUTO(source_close) struct source source = {.fd = -1};
+    AUTO(source_close) struct source labelled = {.fd = -1};
 
     if (labels >= 0 && !source_open(labels, path, &labelled) && errno != ENOENT) {
         return false;
     }
-    bool is_done = source_open(root, path, &source) &&
-                   close_with(source.fd, clone_source(&source, labelled.fd, to, name, syncs));
-    return close_with(labelled.fd, is_done);
+    return source_open(root, path, &source) && clone_source(&source, labelled.fd, to, name, syncs);
 }
 
 int files_make_parent(const char *root_path, const char *path, bool syncs)
@@ -389,19 +398,21 @@ int files_make_parent(const char *root_path, const char *path, bool syncs)
 
 bool files_copy(int root, const char *path, const char *root_path, bool syncs)
 {
-    struct source source;
+    AUTO(source_close) struct source source = {.fd = -1};
     char whole[PATH_MAX];
 
     if (!files_format(whole, "%s%s", root_path, path) || !source_open(root, path, &source)) {
         return false;
     }
-    int dir = files_make_parent(root_path, path, syncs);
-    if (dir >= 0 && unlink(whole) != 0 && errno == EISDIR && !S_ISDIR(source.status.st_mode)) {
+    AUTO_CLOSE int dir = files_make_parent(root_path, path, syncs);
+    if (dir < 0) {
+        return false;
+    }
+    if (unlink(whole) != 0 && errno == EISDIR && !S_ISDIR(source.status.st_mode)) {
         files_remove_all(whole);
     }
-    bool is_done = dir >= 0 && clone_source(&source, source.fd, dir, files_name(path), syncs) &&
-                   (!syncs || fsync(dir) == 0);
-    return close_with(source.fd, close_with(dir, is_done));
+    return clone_source(&source, source.fd, dir, files_name(path), syncs) &&
+           (!syncs || fsync(dir) == 0);
 }
 
 /* ---- directories ---- */
@@ -411,22 +422,46 @@ static int by_name(const FTSENT **a, const FTSENT **b)
     return strcmp((*a)->fts_name, (*b)->fts_name);
 }
 
+/* Like fts_open, for one path. */
+static FTS *walk_open(const char *top, int options,
+                      int (*compare)(const FTSENT **, const FTSENT **))
+{
+    char *tops[] = {(char *)(uintptr_t)top, NULL};
+    FTS *walk = fts_open(tops, FTS_PHYSICAL | FTS_NOCHDIR | options, compare);
+
+    if (walk == NULL && errno == ENOMEM) {
+        memory_exhausted();
+    }
+    return walk;
+}
+
+/* Like fts_read. Callers take a failed walk for an answer, such as "this directory has files of the host". */
+static FTSENT *walk_next(FTS *walk)
+{
+    FTSENT *entry = fts_read(walk);
+
+    if ((entry != NULL ? entry->fts_errno : errno) == ENOMEM) {
+        memory_exhausted();
+    }
+    return entry;
+}
+
 bool files_walk(const char *root_path, const char *path,
                 enum walk_step (*visit)(void *arg, const char *path, const struct stat *status),
                 void *arg)
 {
     char top[PATH_MAX];
-    char *tops[] = {top, NULL};
     size_t root_len = strlen(root_path) + strlen("/.");
-    FTS *walk = files_format(top, "%s/.%s", root_path, path)
-                    ? fts_open(tops, FTS_PHYSICAL | FTS_NOCHDIR, by_name)
-                    : NULL;
     enum walk_step step = WALK_ON;
 
+    if (!files_format(top, "%s/.%s", root_path, path)) {
+        return false;
+    }
+    FTS *walk = walk_open(top, /* options */ 0, by_name);
     if (walk == NULL) {
         return false;
     }
-    for (FTSENT *entry = NULL; step != WALK_FAIL && (entry = fts_read(walk)) != NULL;) {
+    for (FTSENT *entry = NULL; step != WALK_FAIL && (entry = walk_next(walk)) != NULL;) {
         if (entry->fts_info == FTS_NS || entry->fts_info == FTS_DNR || entry->fts_info == FTS_ERR) {
             errno = entry->fts_errno;
             step = errno == ENOENT && entry->fts_level != 0 ? WALK_ON : WALK_FAIL;
@@ -459,9 +494,9 @@ static enum walk_step copy_one(void *arg, const char *path, const struct stat *s
 
 bool files_copy_all(const char *from, const char *to)
 {
-    struct whole whole = {.root = files_open_root(from), .to = to};
+    AUTO_CLOSE int root = files_open_root(from);
 
-    return close_with(whole.root, whole.root >= 0 && files_walk(from, "", copy_one, &whole));
+    return root >= 0 && files_walk(from, "", copy_one, &(struct whole){.root = root, .to = to});
 }
 
 static enum walk_step hash_one(void *arg, const char *path, const struct stat *status)
@@ -491,20 +526,19 @@ uint64_t files_hash_some(const char *root_path,
                          bool (*skips)(const void *arg, const char *path, bool is_dir),
                          const void *arg)
 {
-    struct whole whole = {.root = files_open_root(root_path), .skips = skips, .arg = arg};
-    bool is_read = whole.root >= 0 && files_walk(root_path, "", hash_one, &whole);
+    AUTO_CLOSE int root = files_open_root(root_path);
+    struct whole whole = {.root = root, .skips = skips, .arg = arg};
 
-    return close_with(whole.root, is_read) ? whole.hash | 1u : 0;
+    return root >= 0 && files_walk(root_path, "", hash_one, &whole) ? whole.hash | 1u : 0;
 }
 
 void files_remove_all(const char *name)
 {
     int error = errno;
-    char *tops[] = {(char *)(uintptr_t)name, NULL};
-    FTS *walk = fts_open(tops, FTS_PHYSICAL | FTS_NOCHDIR | FTS_XDEV, NULL);
+    FTS *walk = walk_open(name, FTS_XDEV, /* compare */ NULL);
 
     if (walk != NULL) {
-        for (const FTSENT *entry = NULL; (entry = fts_read(walk)) != NULL;) {
+        for (const FTSENT *entry = NULL; (entry = walk_next(walk)) != NULL;) {
             if (entry->fts_info != FTS_D) {
                 (void)remove(entry->fts_path);
             }
@@ -516,28 +550,37 @@ void files_remove_all(const char *name)
 
 /* ---- whole files ---- */
 
-bool files_read_whole(const char *name, struct buffer *out)
+bool files_read_whole(const char *name, size_t bytes_max, struct buffer *out)
 {
-    int fd = open(name, O_RDONLY | O_CLOEXEC);
+    AUTO_CLOSE int fd = open(name, O_RDONLY | O_CLOEXEC);
+    size_t from = out->len;
 
-    return close_with(fd, disk_read_all(fd, SIZE_MAX, out) == 0);
+    if (disk_read_all(fd, from + bytes_max, out) != 0) {
+        return false;
+    }
+    if (out->len - from > bytes_max) {
+        out->len = from;
+        errno = EFBIG;
+        return false;
+    }
+    return true;
 }
 
 bool files_write_checked(const char *name, const void *bytes, size_t len)
 {
     uint8_t sum[sizeof(uint64_t)];
-    int fd = open(name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+    AUTO_CLOSE int fd = open(name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
 
     put_be64(sum, XXH3_64bits(bytes, len));
-    return close_with(fd, fd >= 0 && disk_write_all(fd, bytes, len) == 0 &&
-                              disk_write_all(fd, sum, sizeof sum) == 0);
+    return fd >= 0 && disk_write_all(fd, bytes, len) == 0 &&
+           disk_write_all(fd, sum, sizeof sum) == 0;
 }
 
-bool files_read_checked(const char *name, struct buffer *out)
+bool files_read_checked(const char *name, size_t bytes_max, struct buffer *out)
 {
     size_t from = out->len;
 
-    if (!files_read_whole(name, out)) {
+    if (!files_read_whole(name, bytes_max + sizeof(uint64_t), out) && errno != EFBIG) {
         return false;
     }
     if (out->len >= from + sizeof(uint64_t)) {

@@ -30,6 +30,9 @@ enum walk_step {
 bool files_format(char out[static PATH_MAX], const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
+/* Like realpath(3). */
+bool files_resolve(const char *path, char out[static PATH_MAX]);
+
 int files_open_root(const char *root_path);
 
 /* Creates the directory unless it exists. Missing ancestors get the mode 0755. */
@@ -57,6 +60,9 @@ bool files_are_same(struct fingerprint a, struct fingerprint b);
 /* For a private file. Narrows the mode if this user cannot set the group. */
 bool files_set_permissions(int root, const char *path, const struct file_permissions *permissions,
                            bool syncs);
+
+/* Writes the rest of one open file to another. */
+bool files_copy_data(int from, int to);
 
 /* Creates `name` in the directory `to` as a copy with a new time. A directory gets no content, and may exist already.
  * The SELinux label and the user.* attributes come from the same path below the root `labels`, which may be -1. The
@@ -87,10 +93,10 @@ uint64_t files_hash_some(const char *root_path,
 /* Removes a private file or directory, as far as possible. Preserves errno. */
 void files_remove_all(const char *name);
 
-/* Appends the content of a file. */
-bool files_read_whole(const char *name, struct buffer *out);
+/* Appends the content of a file. If that exceeds bytes_max, appends nothing and fails with EFBIG. */
+bool files_read_whole(const char *name, size_t bytes_max, struct buffer *out);
 
-/* Writes a private file that is not synced, with a checksum. files_read_checked appends its bytes, and removes a damaged
- * file. */
+/* Writes a private file that is not synced, with a checksum. files_read_checked appends its bytes, and removes a file
+ * that is damaged or exceeds bytes_max. */
 bool files_write_checked(const char *name, const void *bytes, size_t len);
-bool files_read_checked(const char *name, struct buffer *out);
+bool files_read_checked(const char *name, size_t bytes_max, struct buffer *out);
