@@ -394,6 +394,36 @@ HANGS='if grep -q hang "$QUORUMFS_FILE"; then (trap "" TERM; exec sleep 1000) & 
     has_ended "$(<"$T/child")"
 }
 
+@test "--command-timeout also ends the command's orphans, but not the daemon of an earlier command" {
+    keep_history
+    ctl 1 create /config/a daemon
+    watch web /config/a --command-timeout 3 --exec 'name=$(cat "$QUORUMFS_FILE")
+        (trap "" TERM; setsid sleep 1000 & echo $! >"$T/$name"); [ "$name" = daemon ] || exec sleep 1000'
+    wait_for 20 test -s "$T/daemon"
+    OTHERS+=("$(<"$T/daemon")")
+    applied_by 1
+    ctl 1 set /config/a orphan
+    wait_for 20 test -s "$T/orphan"
+    OTHERS+=("$(<"$T/orphan")")
+    refused
+    has_ended "$(<"$T/orphan")"
+    run ! has_ended "$(<"$T/daemon")"
+}
+
+@test "a command goes on when its watch is killed, and does not keep the next watch from its state" {
+    ctl 1 create /config/a one
+    mkfifo "$T/go"
+    watch web /config/a --state "$T/state" --exec 'echo $$ >"$T/shell"; read -r _ <"$T/go"; touch "$T/finished"'
+    wait_for 20 test -s "$T/shell"
+    OTHERS+=("$(<"$T/shell")")
+    kill -9 "$WATCHER"
+    wait "$WATCHER" || true
+    watch web /config/a --state "$T/state" --exec "$FILE"
+    ran web one
+    timeout 10 sh -c 'echo >"$T/go"'
+    wait_for 10 test -e "$T/finished"
+}
+
 @test "a command that runs for long is reported, and a signal still ends it and the watch" {
     keep_history
     ctl 1 create /config/a hang

@@ -267,7 +267,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 @test "a check that fails or is killed leaves no directory on the host" {
     needs_namespaces
     for path in /config/app{,/conf}; do
-        WATCHED=$path PLACE=etc/deep/name start 'check = kill -KILL $PPID'
+        WATCHED=$path PLACE=etc/deep/name start 'check = kill -KILL $(ps -o ppid= -p $PPID)'
         wait "$AGENT" || true
         WATCHED=$path PLACE=etc/deep/name start 'check = false'
         reports '.state == "refused"'

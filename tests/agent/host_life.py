@@ -19,7 +19,7 @@ DIRECTORIES = ['ssl', 'ssl/old', 'ssl.d']
 NAMES = [os.path.join(directory, name) for directory in ['', *DIRECTORIES] for name in 'xy']
 STEPS = 30
 CHECK = '! grep -q fails-check "$QUORUMFS_DIR/conf"'
-RELOAD = 'if grep -q crashes etc/conf; then kill -KILL $PPID; fi; ! grep -q fails-reload etc/conf'
+RELOAD = 'if grep -q crashes etc/conf; then kill -KILL $(ps -o ppid= -p $PPID); fi; ! grep -q fails-reload etc/conf'
 
 
 def contents(top):

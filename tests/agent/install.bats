@@ -195,7 +195,7 @@ rejects()
 }
 
 @test "after a crash, the former files return although the mount is missing" {
-    settle 'exec = ! grep bad etc/conf || kill -KILL $PPID'
+    settle 'exec = ! grep bad etc/conf || kill -KILL $(ps -o ppid= -p $PPID)'
     q set /config/app/conf bad
     wait "$WATCH" || true
     in_place bad

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "fs/ctl/run/probe.h"
+#include "fs/ctl/core/local/runner.h"
 
 #define END_MS     3000u  /* a probe that takes longer to end counts as stuck */
 #define READ_BYTES 65536u /* one read empties a pipe of the usual size */
@@ -27,14 +27,10 @@ static void read_output(struct prober *prober)
     static char bytes[READ_BYTES];
     ssize_t count = read(prober->ends[0], bytes, sizeof bytes);
 
-    if (count <= 0) {
-        return;
+    if (count > 0) {
+        runner_keep_tail(prober->tail, sizeof prober->tail, &prober->tail_len, bytes,
+                         (size_t)count);
     }
-    size_t added = MIN((size_t)count, sizeof prober->tail);
-    size_t kept = MIN(prober->tail_len, sizeof prober->tail - added);
-    memmove(prober->tail, prober->tail + prober->tail_len - kept, kept);
-    memcpy(prober->tail + kept, bytes + count - added, added);
-    prober->tail_len = kept + added;
 }
 
 static void on_output(uv_poll_t *handle, int status, int events)
@@ -114,7 +110,9 @@ static void begin_probe(struct prober *prober)
 {
     CHECK(prober->family->probe == 0);
     prober->tail_len = 0;
-    pid_t probe = probe_start(prober->command, prober->ends[1]);
+    pid_t probe = runner_start(&(struct runner){.kind = RUNNER_PROBE,
+                                                .command = prober->command,
+                                                .outputs = {prober->ends[1], prober->ends[1]}});
     if (probe < 0) {
         judge_failure(prober, "cannot start: %s", strerror(errno));
         begin_pause(prober);
@@ -126,11 +124,8 @@ static void begin_probe(struct prober *prober)
 
 static void end_probe(const struct prober *prober)
 {
-    pid_t probe = prober->family->probe;
-
-    if (probe != 0) {
-        (void)kill(probe, SIGTERM);
-        (void)kill(probe, SIGCONT);
+    if (prober->family->probe != 0) {
+        runner_end(prober->family->probe);
     }
 }
 

@@ -6,8 +6,8 @@
 #pragma once
 
 #include "fs/ctl/core/ctl.h"
+#include "fs/ctl/core/local/descendants.h"
 #include "fs/ctl/core/local/health.h"
-#include "fs/ctl/run/descendants.h"
 
 #define PROBER_FAILURE_BYTES 80u  /* for our own words about a failed probe */
 #define PROBER_TAIL_BYTES    200u /* of a probe's output; enough for one line of a message */

@@ -7,7 +7,7 @@
 
 #include <stddef.h>
 
-#include "fs/ctl/run/descendants.h"
+#include "fs/ctl/core/local/descendants.h"
 
 #define SURVIVORS_MAX 8u /* as many as one message can name */
 

@@ -7,6 +7,7 @@
 
 #include "fs/ctl/core/ctl.h"
 #include "fs/ctl/core/local/files.h"
+#include "fs/ctl/core/local/runner.h"
 #include "tests/lib/test.h"
 
 /* Returns the wait status of a process that runs out of memory. */
@@ -34,6 +35,23 @@ TEST(only_the_first_process_has_an_exit_status_without_memory)
     assert_int_equal(end_of_child(/* is_first_process */ true), W_EXITCODE(CTL_FAILED, 0));
     assert_int_equal(end_of_child(/* is_first_process */ false), W_EXITCODE(0, SIGKILL));
     message_end(/* has_failed */ false);
+}
+
+static bool enter_without_memory(void *arg)
+{
+    (void)arg;
+    memory_exhausted();
+}
+
+TEST(a_command_that_lacks_memory_before_its_start_has_no_status)
+{
+    const struct runner runner = {.kind = RUNNER_ACTION,
+                                  .command = "true",
+                                  .outputs = {STDOUT_FILENO, STDERR_FILENO},
+                                  .enter = enter_without_memory};
+
+    assert_int_equal(runner_start(&runner), -1);
+    assert_int_equal(errno, ENOMEM);
 }
 
 TEST(an_endless_file_is_refused)
