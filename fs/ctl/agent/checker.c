@@ -6,12 +6,20 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "common/base/disk.h"
+#include "common/base/limits.h"
 #include "fs/ctl/agent/install/blocking.h"
 #include "fs/ctl/agent/install/preview.h"
-#include "fs/ctl/agent/room.h"
+
+/* Few checks need more than this. On a small disk, a quarter of it counts as enough. */
+#define ENOUGH_BYTES  (64u * MIB)
+#define ENOUGH_INODES 1024u
+#define ENOUGH_PART   4u
 
 /* One run of the check. */
 struct run {
@@ -28,6 +36,51 @@ struct copying {
     struct state *out;
     int place;
 };
+
+/* ---- a full disk ----
+ *
+ * An exit status does not say whether a full disk has failed a check, which may have removed its files by then. So these functions
+ * are generous: a wrong yes only repeats the check, but a wrong no leaves the host on old files. */
+
+static bool is_nearly_full(const char *path)
+{
+    struct statvfs disk;
+
+    if (path == NULL || statvfs(path, &disk) != 0 || (disk.f_flag & ST_RDONLY) != 0) {
+        return false;
+    }
+    uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+    uint64_t all_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
+    return free_bytes < MIN(all_bytes / ENOUGH_PART, ENOUGH_BYTES) ||
+           disk.f_favail < MIN(disk.f_files / ENOUGH_PART, ENOUGH_INODES);
+}
+
+static bool has_full_disk(void *arg)
+{
+    const struct context *context = arg;
+
+    return is_nearly_full(context->workdir.temporary) ||
+           is_nearly_full(context->options->install) || is_nearly_full(ctl_temporary_dir("/tmp"));
+}
+
+/* True if the disk of the private copies, of `install` or of TMPDIR is nearly full. Runs the loop. */
+static bool room_is_short(struct context *context)
+{
+    return blocking_call(context->ctl, has_full_disk, context);
+}
+
+static bool has_text_of(const struct buffer *output, int error)
+{
+    const char *text = strerror(error) + 1; /* Go begins it with a small letter. */
+
+    return output->len != 0 && memmem(output->data, output->len, text, strlen(text)) != NULL;
+}
+
+/* This also covers quotas and other disks. */
+static bool room_is_blamed_in(const struct buffer *output)
+{
+    return has_text_of(output, ENOSPC) || has_text_of(output, EDQUOT);
+}
 
 /* ---- running ---- */
 

@@ -6,16 +6,18 @@
 
 #include <ctype.h>
 #include <grp.h>
+#include <inttypes.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include <xxhash.h>
+
 #include "common/base/nearest.h"
 #include "common/host/parse.h"
 #include "common/node/path.h"
 #include "fs/ctl/agent/template/template.h"
-#include "fs/ctl/agent/watch/default_state.h"
 #include "fs/ctl/core/local/files.h"
 #include "fs/ctl/core/local/health.h"
 
@@ -23,6 +25,11 @@
 #define DEBOUNCE_MS_MAX     3600000u
 #define OPTION_MS_MAX       86400000u              /* for all other times */
 #define STATE_VARIABLE      "QUORUMFS_WATCH_STATE" /* the unit's default for --state */
+
+/* As in quorumfs-watch@.service. */
+#define UNIT_FILES  "/etc/quorumfs/watches"
+#define ROOT_STATES "/var/lib"
+#define STATES_NAME "quorumfs-watch"
 
 #define OPTIONS struct watch_options
 
@@ -210,6 +217,60 @@ const struct option_row watch_option_rows[] = {
     {"no-copy", 0, NULL, "with -r, make no copy for QUORUMFS_DIR", AS_FLAG(may_roll_back)},
     {0},
 };
+
+/* ---- the default of --state ----
+ *
+ * It must last, because it has the only copy of each file of the host that the agent has replaced. */
+
+/* Returns false unless the watch file is that of a unit. A run by hand must find the unit's originals. */
+static bool default_state_of_unit(const char *file, char out[static PATH_MAX])
+{
+    char of_unit[PATH_MAX];
+    struct stat given;
+    struct stat found;
+    const char *name = basename(file);
+    const char *suffix = strrchr(name, '.');
+
+    return suffix != NULL && files_format(of_unit, UNIT_FILES "/%s", name) &&
+           stat(file, &given) == 0 && stat(of_unit, &found) == 0 && given.st_dev == found.st_dev &&
+           given.st_ino == found.st_ino &&
+           files_format(out, ROOT_STATES "/" STATES_NAME "/%.*s", (int)(suffix - name), name);
+}
+
+static bool is_absolute(const char *path)
+{
+    return path != NULL && path[0] == '/';
+}
+
+/* Follows the XDG Base Directory Specification, except that root's default is that of a service. */
+static bool find_states(char out[static PATH_MAX])
+{
+    const char *chosen = getenv("XDG_STATE_HOME");
+    const char *home = getenv("HOME");
+
+    if (is_absolute(chosen)) {
+        return files_format(out, "%s", chosen);
+    }
+    if (geteuid() == 0) {
+        return files_format(out, ROOT_STATES);
+    }
+    if (!is_absolute(home)) {
+        const struct passwd *user = getpwuid(geteuid());
+        home = user != NULL ? user->pw_dir : NULL;
+    }
+    return is_absolute(home) && files_format(out, "%s/.local/state", home);
+}
+
+/* Two agents may install different files into one directory, so the name depends on both paths. Later releases must find
+ * the same name. */
+static bool default_state_of_user(const char *path, const char *place, char out[static PATH_MAX])
+{
+    char states[PATH_MAX];
+    uint64_t hash = XXH3_64bits_withSeed(path, strlen(path), XXH3_64bits(place, strlen(place)));
+
+    return find_states(states) && files_format(out, "%s/" STATES_NAME "/%.64s-%016" PRIx64, states,
+                                               files_name(place), hash);
+}
 
 /* ---- the options together ---- */
 
