@@ -57,8 +57,6 @@ nav:
       - docs/reference/filesystem.md
       - docs/reference/programs.md
       - docs/reference/locks.md
-      - docs/reference/once.md
-      - docs/reference/health.md
       - docs/reference/deploys.md
       - docs/reference/agent.md
       - docs/reference/templates.md

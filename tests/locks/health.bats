@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # inner shells expand these
 #
-# --health of quorumctl run and elect: docs/reference/health.md.
+# --health of quorumctl run and elect: quorumctl(1), "PROGRAMS UNDER A SESSION".
 
 load ../lib/cluster
 load ../lib/shared

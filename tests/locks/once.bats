@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016,SC2030,SC2031 # inner shells expand these; each test is a subshell
 #
-# quorumctl once (docs/reference/once.md). locks/once_schedulers.bats has real schedulers, and promises/once.py the troubles.
+# quorumctl once (docs/using/script-locks.md, "Once on any host"). locks/once_schedulers.bats has real schedulers, and promises/once.py the troubles.
 
 load ../lib/mounts
 load ../lib/programs

@@ -5,7 +5,7 @@
  *     TICK                 TRY START                SECONDS RESULT   HOST
  *     2027-01-02T03:00:00Z   1 2027-01-02T03:00:01Z      42 ok       web1
  *
- * This is stored data, which hosts of different releases share (docs/reference/once.md, "The record").
+ * This is stored data, which hosts of different releases share (docs/using/script-locks.md, "Once on any host").
  */
 #pragma once
 
