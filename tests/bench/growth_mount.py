@@ -80,7 +80,8 @@ def hold(count):
         assert len(lines.read(count)) == count
     await_search()
     os.close(end)
-    assert all(holder.wait() == 0 for holder in holders)
+    if failed := sum(holder.wait() != 0 for holder in holders):
+        show('holding_failed', failed, f'of {count} jobs; a supervisor that falls too far behind loses them to its watchdog')
 
 
 def waiting():
