@@ -61,7 +61,6 @@ nav:
       - docs/reference/agent.md
       - docs/reference/templates.md
       - docs/reference/copying.md
-      - docs/reference/joining.md
       - docs/reference/access.md
       - docs/reference/zookeeper.md
       - docs/reference/import.md

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Clients that name one replica go on without it (docs/reference/joining.md, "Choosing a replica").
+# Clients that name one replica go on without it (quorumfs(8), "CHOOSING A REPLICA").
 
 load ../lib/cluster
 

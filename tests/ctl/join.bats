@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # commands for other shells
 #
-# `quorumctl join` and host.conf (docs/reference/joining.md), without systemd. host1 has the replica.
+# `quorumctl join` and host.conf (docs/using/mounts.md), without systemd. host1 has the replica.
 
 load ../lib/fresh_hosts
 

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # commands for other shells
 #
-# docs/reference/joining.md, "A host whose name changes".
+# docs/using/mounts.md, "A host whose name changes".
 #
 # bats file_tags=large
 

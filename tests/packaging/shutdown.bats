@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# A host with a replica and two mounts shuts down under programs that know nothing of the tree: docs/reference/joining.md,
+# A host with a replica and two mounts shuts down under programs that know nothing of the tree: docs/using/mounts.md,
 # "A shutdown". Each program takes longer to stop than a mount that does not wait for it.
 #
 # bats file_tags=large

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The packaged systemd units on a bad day: docs/reference/joining.md, "The boot". boot.bats shuts whole machines down.
+# The packaged systemd units on a bad day: quorumfs(8), "THE BOOT". boot.bats shuts whole machines down.
 #
 # bats file_tags=large
 
