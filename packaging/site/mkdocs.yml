@@ -65,7 +65,6 @@ nav:
       - docs/reference/zookeeper.md
       - docs/reference/import.md
       - docs/reference/replicas.md
-      - docs/reference/containers.md
       - docs/reference/monitoring.md
       - docs/reference/audit.md
       - docs/reference/log-events.md

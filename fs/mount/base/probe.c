@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Probes the kernel. docs/reference/systems.md, "Kernels", lists what a mount does without each feature.
+ * Probes the kernel. docs/reference/systems.md, "Kernels", and docs/internals/mount.md, "Older kernels", list what a mount
+ * does without each feature.
  */
 #include "fs/mount/base/probe.h"
 
