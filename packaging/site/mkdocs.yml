@@ -59,8 +59,6 @@ nav:
       - docs/reference/locks.md
       - docs/reference/deploys.md
       - docs/reference/agent.md
-      - docs/reference/templates.md
-      - docs/reference/copying.md
       - docs/reference/access.md
       - docs/reference/zookeeper.md
       - docs/reference/import.md

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Deploys from the clones that pipelines make (docs/reference/copying.md, "Deploys from a clone").
+# Deploys from the clones that pipelines make (docs/reference/deploys.md, "Deploys from a clone").
 
 load ../lib/deploy
 load ../lib/templates

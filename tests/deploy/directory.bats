@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# What a deploy takes from its directory (docs/reference/copying.md, "What is left out"), and the key of a pipeline.
+# What a deploy takes from its directory (docs/reference/deploys.md, "What is left out"), and the key of a pipeline.
 
 load ../lib/deploy
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Deploys from a clone (docs/reference/copying.md, "Files that git ignores"). All secrets begin with "sesame".
+# Deploys from a clone (docs/reference/deploys.md, "Files that git ignores"). All secrets begin with "sesame".
 
 load ../lib/deploy
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Templates and values that are certainly wrong fail a deploy (docs/reference/templates.md, "Mistakes").
+# Templates and values that are certainly wrong fail a deploy (docs/using/templates.md, "Mistakes").
 
 load ../lib/deploy
 load ../lib/templates

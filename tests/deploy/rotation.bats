@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016,SC2034 # commands for other shells; ends_with reads DEPLOY
 #
-# Old secrets do not come back by accident (docs/reference/templates.md, "The file of secrets").
+# Old secrets do not come back by accident (docs/using/templates.md, "The file of secrets").
 
 load ../lib/deploy
 load ../lib/templates

@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Runs the command `check`, and shows it the files that it must judge.
+ *
+ * A host refuses a version whose check fails on a full disk, and a deploy counts that like any other refusal. But the agent
+ * repeats that check at least twice a minute, and applies the version once it passes. A disk counts as full if the check's
+ * output says so, or if that of `state`, `install` or TMPDIR has less than 64 MiB or 1,024 inodes left, and less than a
+ * quarter of its size.
  */
 #pragma once
 

@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reloads and probes the host's service, with systemctl and the commands `exec` and `health`.
+ *
+ * A unit that has only just become active gets its reload when `health` passes, or after 10 s; without `health`, when it is
+ * 5 s old. If a unit only passes reloads on, as postfix does, all rules apply to each of its instances.
+ *
+ * With `install` and `exec` but no unit, a failed `exec` is repeated for 10 s, or for `retry`, if the host was unhealthy
+ * before the change. That gives a supervisor time to start a dead service with the new files.
  */
 #pragma once
 

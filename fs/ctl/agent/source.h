@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Finds and reads the version that this host is allowed to apply: the current one, unless a pin names an older one.
+ *
+ * A pin on a link of the path keeps the host with the link's earlier target. If the history drops the pinned version, the
+ * host keeps the files that it has. A copy starts again if nodes without a history change meanwhile. A whole directory
+ * without a history gets three attempts.
  */
 #pragma once
 

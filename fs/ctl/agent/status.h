@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Composes the host's reports from the agent's result, the health of the service and the edited files.
+ *
+ * A host counts as waiting until it has a result, also after a reload of its agent. The report says why if the agent is
+ * trying again, as for a full disk, a TMPDIR that it cannot write or a shell that it cannot start, or if a command has run
+ * for more than 10 s. Edits are looked for once in each `health_interval`.
  */
 #pragma once
 

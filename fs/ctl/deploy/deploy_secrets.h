@@ -2,6 +2,11 @@
  *
  * The checks of a deploy's private keys and .qsecrets (docs/using/templates.md, "Secrets"). Each function prints an error if it
  * returns false. No message has a value.
+ *
+ * These secrets are refused too: a value with "ENC[AES256_GCM,", which sops has not decrypted, and outside JSON one in
+ * triple quotes, or between backticks without quotes, as sops writes them into INI files. Backticks pass if the tree has
+ * that value under that name already. An online agent that cannot read the file fails the deploy, and an offline one gets a
+ * warning.
  */
 #pragma once
 

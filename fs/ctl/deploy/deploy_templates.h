@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Finds mistakes in templates before a host does.
+ *
+ * A template, .qvalues or .qsecrets that is deployed alone is checked together with the stored files of its directory.
  */
 #pragma once
 

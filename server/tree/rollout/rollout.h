@@ -10,6 +10,10 @@
  * The session that has the deploy lock at the path also sees the watched ancestors of the path, even without
  * permission. Its pin holds their hosts back, and its result depends on them. Even with a bound key, that session sees the
  * names and outputs of the hosts at and below the path, if it may read all files there.
+ *
+ * A killed host counts as online until its session ends, after 10 s. So a wait includes a host that died just before the
+ * change, and a host that dies just after its report can count as applied. Each replica notifies at most 750 hosts a second,
+ * so a large fleet shows waiting hosts for a moment after each change.
  */
 #pragma once
 

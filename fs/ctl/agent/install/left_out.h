@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The names below a watched directory that are none of the agent's files. Their changes cause no check and no reload.
+ *
+ * These are the data of version control, vim's .NAME.swp to .NAME.swa and .NAME.swx, Emacs's .#NAME and #NAME#, and the
+ * names of `exclude`. The agent still reports the zxid of such a change, so that no deploy waits for it.
  */
 #pragma once
 

@@ -2,6 +2,10 @@
  *
  * Renders the templates of a private copy (docs/using/templates.md). Afterwards the copy looks like a version that has
  * only the results. The functions block.
+ *
+ * A result has at most 64 MiB, and all results together 3 GiB. An excluded result needs no values. A version fails if it has
+ * X beside X.qtmpl, or a template or .qvalues that is no regular file. An agent without `install` renders nothing, and its
+ * copy lacks .qsecrets.
  */
 #pragma once
 

@@ -8,6 +8,8 @@
  *     .qvalues, .qsecrets           the same
  *     other.conf.qtmpl              OTHER_TEMPLATES/other.conf.qtmpl, until render.h has noted the names that it uses
  *     README                        nothing
+ *
+ * A version that has neither the template nor its result as a plain file fails.
  */
 #pragma once
 

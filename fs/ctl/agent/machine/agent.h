@@ -36,7 +36,18 @@
  * A "fallback" is the third kind. A pin with batches holds a host at 120, the host gets unhealthy, and so it tries the pinned
  * version 100 by itself. It cannot tell whether 120 has failed late or a dependency is down, and 100 may no longer work. So
  * 100 stays only if it cures the host. Otherwise the host returns to 120, and tries again after a pause if it is still
- * unhealthy, because both causes may have come together.
+ * unhealthy, because both causes may have come together. That pause doubles from 30 s to 8 minutes, and is the longest at once
+ * if 100 has killed a unit that still ran. A stopped service causes no fallback, and neither does one that is still starting,
+ * for up to `retry` after the start of its unit or its agent. But a held host returns to 100 while its service starts if its
+ * agent starts behind a link that a later deploy or abort has switched again.
+ *
+ * At a boot, the commands may need something that is not up yet. So an agent with a watch file or a `state` that has applied
+ * no version since its start tries a refused one again, at most 8 times, after pauses that double from 2 s. The tries end
+ * once two rollbacks in a row have left the service healthy or stopped, because the host was ready then. With `installs` the
+ * very first rollback is enough, so that a bad version does not hit a running service again; if the service comes up just before
+ * that rollback, the host stays refused. An agent that does not roll back makes all its tries. A later change of the path or
+ * its pin resumes them, unless the pin has batches. With batches they also end if the service was healthy before the
+ * version, and the reload of the rollback works.
  *
  * The functions of this header only decide, and do no I/O. A driver calls agent_step, carries out the returned action
  * (agent_action.h), and passes its result to the next call. So exactly one action is under way. A zeroed result means

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Judges a systemd unit by the output of `systemctl show`, of version 219 or later. No function does I/O.
+ *
+ * A unit that announces its end with STOPPING=1 and then ends cleanly counts as stopped. With Type=notify, it counts as
+ * failed if it crashes while it stops, or exits with a status other than 0 or 143. A forking unit that is still active
+ * without its daemon is unhealthy, unless `health` passes.
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns the JSON of a secret store into the content of .qsecrets (docs/reference/deploys.md, "The input of secrets"). Does
+ * Turns the JSON of a secret store into the content of .qsecrets (docs/using/templates.md, "Secrets"). Does
  * no I/O.
  *
  *     {"db*": {"port": 5432}, "pin": "a#b", "key": "x\r\n"}        pin = 'a#b'
@@ -9,6 +9,10 @@
  *                                                                  port = '5432'
  *
  * A value is escaped only if no other line can hold it, so that the stored file stays readable.
+ *
+ * A number or a boolean becomes its text as it is written, such as 1.10. An object at the top level is a section, and a
+ * later one wins; "DEFAULT" is for all hosts. These are errors, which show no value: null, an array, a deeper object, a NUL,
+ * a repeated name, and no value at all.
  */
 #pragma once
 

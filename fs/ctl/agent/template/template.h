@@ -4,6 +4,9 @@
  * A first line such as "# qtmpl: [[ ]]", the "heading", chooses other delimiters, and is no part of the result.
  *
  * The functions fail with ERR_CONFIG and a problem as in values.h.
+ *
+ * The comment of a heading may begin and end with any signs. A delimiter has no letter, digit, "_" or "-". A template in
+ * UTF-16 is a mistake.
  */
 #pragma once
 

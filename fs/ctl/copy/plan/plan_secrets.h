@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Keeps the plan of a directory from changing a .qsecrets by accident, which could bring a revoked password back
- * (docs/reference/templates.md, "The file of secrets"). The plan of a single file names that file, so it may change it.
+ * (docs/using/templates.md, "The file of secrets"). The plan of a single file names that file, so it may change it.
  */
 #pragma once
 

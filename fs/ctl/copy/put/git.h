@@ -2,6 +2,9 @@
  *
  * Asks git which files of a clone it tracks, and which it ignores. Each path is absolute and has no links. The questions
  * block, and fail with ERR_IO.
+ *
+ * Of git's variables, only GIT_CONFIG_GLOBAL, GIT_CONFIG_SYSTEM and GIT_CONFIG_NOSYSTEM apply, and only in the user's own
+ * clone. So .git/info/exclude and the user's global list of ignored names count. git gets two minutes.
  */
 #pragma once
 

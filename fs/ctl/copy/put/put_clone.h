@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Makes a deploy give the same result from any clone, or fail (docs/reference/copying.md, "Deploys from a clone").
+ * Makes a deploy give the same result from any clone, or fail (docs/reference/deploys.md, "Deploys from a clone").
  *
  * A developer's clone has more than the commit, such as an ignored .env. A pipeline's clone may have less: it lacks that
  * file, a sparse checkout lacks tracked ones, and without their filters git-lfs and git-crypt leave placeholders.

@@ -1,7 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The modes that `put` and `deploy` give to their files, and their warnings about permissions and links
- * (docs/reference/copying.md, "Modes and owners").
+ * (docs/reference/deploys.md, "Modes and owners").
+ *
+ * Without --modes, `put` keeps a node's owner and group if the local file has a reader that the node lacks. --at keeps the
+ * ACL, ZooKeeper ACL, owner and group if the earlier ones would open the name, and always the default ACL. A name stays
+ * closed if a directory takes the place of a file, or the reverse, and also if only a stopped or dead deploy has closed it.
+ *
+ * If a local file has no ACL, its mode sets the node's entries for the owner, the owning group and others, and the mask
+ * gains and loses what the owning group does. So 600 shuts out user:alice:r. The mask does not become empty while others
+ * have a permission, because Linux would then ignore the ACL. Nor does such a file ever add a permission that the default
+ * ACL of its directory withholds.
  */
 #pragma once
 

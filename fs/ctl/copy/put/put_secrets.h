@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps a deploy from publishing a private key by accident (docs/reference/copying.md, "Secrets and private keys").
+ * Keeps a deploy from publishing a private key by accident (docs/reference/deploys.md, "Secrets and private keys").
+ *
+ * The guard applies to a new file, to a new key in a public file, and to a file or directory whose mode opens. An encrypted
+ * key counts. If a directory opens, the excluded files below it are read too.
  */
 #pragma once
 

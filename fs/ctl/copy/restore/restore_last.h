@@ -2,6 +2,10 @@
  *
  * For `restore --missing --at`: the point in time only chooses the names. Each comes back as it was just before that name
  * was last removed or renamed away. So no edit or chmod is undone, and nothing shows that was written under another name later.
+ *
+ * Names become hard links only if they were links of each other, and ended with the same content and permissions. A removed
+ * link joins its surviving name if those are still the same, root or its owner restores it to the same path, and no quota
+ * lies between. Otherwise it becomes a copy.
  */
 #pragma once
 

@@ -1,6 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * quorumctl restore --at: restores a file or directory from its history, in one transaction.
+ *
+ * Renamed nodes get their old names, and all nodes their old kinds. A directory stays if it contains an ephemeral node or a
+ * directory with a history setting.
+ *
+ * A name that has a file before and after is never free in between, so ZooKeeper clients see an edit. If another directory
+ * has taken the path above such a file, it stays, and the files move back into it. Clients get NodeDeleted instead if a
+ * quota has no room for both files or forbids that move, if one of the two directories holds nodes that the history does not
+ * cover, or if a user other than root does not own both.
+ *
+ * Versions and sequence numbers continue from their highest values. If the path was removed and created again, the restore
+ * looks for those in about ten of the newer nodes.
  */
 #pragma once
 

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Decides the permissions of an installed name (docs/reference/agent.md, "Permissions"). Does no I/O.
+ *
+ * A name that was already private when the agent created it has no earlier mode to return to, so it gets the tree's mode
+ * when the tree opens it. It stays private if the host has changed its permissions, or if it is a directory into which the
+ * host has put its own files. `owner` leaves the directory of `install` alone, unless the agent has created it.
  */
 #pragma once
 

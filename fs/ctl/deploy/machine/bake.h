@@ -9,6 +9,15 @@
  *                                                            | pause 20 s   |
  *
  * The pin shows a pause as a bake. So a waiting deploy of any release allows for it.
+ *
+ * A "roll call" ends both: each reached host probes its service once more, and reports after its splay. Both begin again
+ * after 3 s without a majority, because no report of a failure could arrive, and a pause also after a reached host has taken
+ * the change late. If no host of a changed path has been healthy for the whole bake, the stage waits for at most a second
+ * bake plus 30 s.
+ *
+ * At the pin of a stopped or dead deploy, the first batch gets a pause too, from the end of the last restart. A deploy that
+ * changes nothing pauses only after it has reached a host that was not healthy. Without batches, --pause only gives a
+ * warning, so that it never refuses a rollback.
  */
 #pragma once
 

@@ -3,6 +3,16 @@
  * The hosts of a deploy: how each was before, how it is now, which hosts a stage takes, and whether the stage passes
  * (docs/reference/deploys.md, "When a deploy rolls back"). A "look" takes the reports of one poll, and gives each host its
  * standing. No function here does I/O or reads a clock.
+ *
+ * A hash of each host's name decides their order. Without -w, a stage waits without a limit for silent hosts that it needs.
+ * Once the tolerance would cover them all, they get FLEET_GRACE_MS more, and then count as slow; later stages do not wait
+ * for them again. A host that was failing before gets only that time.
+ *
+ * A stage gains a host that is online and was healthy for each changed path that lacks one. An agent above the deploy's path
+ * takes part even if the deployer may not read its path. A host stays refused or unhealthy even if it shuts down afterwards.
+ *
+ * A new host replaces an offline one even if it starts before that one stops, provided that the path's last change came
+ * after the old host joined, and before the new one did.
  */
 #pragma once
 

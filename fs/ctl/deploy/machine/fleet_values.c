@@ -7,6 +7,10 @@
  *
  * Invariant: the first stage passes only if, for each line, a host that gets it is healthy, or no online host that gets it
  * was healthy before. Only the limit on extra ranks makes an exception, and the user is warned of that.
+ *
+ * Each agent reports the names that its host's own file sets. A host is "unknown" if that file has an error, or if its names
+ * exceed 2,048 bytes. The file may then set any name, so such a host tries a line only if no known one is healthy, and no
+ * warning says that it lacks a value. No host is added without stages or batches, or for a value that no template uses.
  */
 #include <stdio.h>
 #include <string.h>

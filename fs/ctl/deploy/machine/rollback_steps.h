@@ -14,6 +14,15 @@
  *     last       0                             web1, when the deploy restores the tree
  *
  * A pin knows a host only by its rank, so all agents with one name go back together.
+ *
+ * A step ends when each of its online hosts has sent a fresh result for the previous version, healthy or not. A host that
+ * fails later joins the step that is under way. A step waits for a silent host 30 s longer than the slowest stage took, but
+ * no longer than -w, and that time starts again with each answer. Only the last step may wait for that host again. A
+ * rollback without steps waits for -w, or else for that same time. Signals within a second count as one, because timeout(1)
+ * and a terminal that hangs up each send two.
+ *
+ * A pin can name 2,048 healthy hosts. While there are more, an unhealthy host goes back with its stage. An excluded file
+ * that was renewed during the deploy goes back with its host, and returns in the last step.
  */
 #pragma once
 

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Prints the state of rollouts as text or JSON. Names and output come from other hosts, so they are escaped.
+ *
+ * The last failed deploy is the newest note of a rollback among a path's last 200 changes; the status page searches 48. A
+ * key for one directory sees only the notes of its own deploys. A deploy that changes nothing leaves no note, so the line
+ * stays until a deploy changes the path.
  */
 #include <string.h>
 #include <sys/param.h>

@@ -10,6 +10,9 @@
  *   3. One sick host cannot take changes away from the others. A rollback never goes behind a state that most hosts had
  *      accepted before the refused change, nor behind the only state that most hosts have ever run.
  *   4. A deploy that has ended has made its own decision. If it has kept a change that most hosts run, so does a rollback.
+ *
+ * A change is "accepted", and stays, if the failed hosts were failing before and at least as many others run it; if most
+ * hosts run it and have never run an older version; or if a deploy has kept it and more hosts run it than have failed.
  */
 #include <string.h>
 #include <sys/param.h>

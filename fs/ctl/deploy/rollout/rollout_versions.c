@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Shows which versions the hosts run. Notes come from users, so they are escaped.
+ *
+ * A deploy's rollback shows the note of the version that it has restored. One line sums up the versions that the history has
+ * dropped, and all beyond the newest 15.
  */
 #include <stdlib.h>
 
