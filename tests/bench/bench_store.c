@@ -81,8 +81,7 @@ static void bench_put(struct bench *bench)
     }
     double middle = now_s();
     for (uint64_t i = 0; i < bench->rows; i++) {
-        CHECK_OP(omap_put(bench->map, key, make_key(bench, i, key), value, sizeof(value)), ==,
-                 ERR_OK);
+        omap_put(bench->map, key, make_key(bench, i, key), value, sizeof(value));
     }
     report("put", middle - start, now_s() - middle, bench->rows);
     printf("store_poll_longest_us=%.0f\n", longest_s * 1e6);

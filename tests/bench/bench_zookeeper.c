@@ -351,7 +351,7 @@ static void take_answer(struct session *session, struct jute_in *in)
     if (bench.measures) {
         uint64_t sent_ns = session->sent_ns[(uint32_t)xid % IN_FLIGHT];
         uint32_t us = (uint32_t)((clock_monotonic_ns() - sent_ns) / 1000);
-        CHECK(buffer_append(&bench.latencies, &us, sizeof(us)) == ERR_OK);
+        buffer_append(&bench.latencies, &us, sizeof(us));
     }
     if (bench.loads) {
         send_next(session);

@@ -83,7 +83,7 @@ static const uint8_t zeros[MIB];
 
 static void append(struct buffer *to, const void *bytes, size_t len)
 {
-    CHECK(buffer_append(to, bytes, len) == ERR_OK);
+    buffer_append(to, bytes, len);
 }
 
 static uint64_t smaller(uint64_t a, uint64_t b)

@@ -329,9 +329,9 @@ static void rotate(const char *servers, uint64_t by, struct buffer *out)
         const char *comma = strchr(first, ',');
         first = comma != NULL ? comma + 1 : servers;
     }
-    CHECK(buffer_printf(out, "%s", first) == ERR_OK);
+    buffer_printf(out, "%s", first);
     if (first != servers) {
-        CHECK(buffer_printf(out, ",%.*s", (int)(first - servers - 1), servers) == ERR_OK);
+        buffer_printf(out, ",%.*s", (int)(first - servers - 1), servers);
     }
 }
 

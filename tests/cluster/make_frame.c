@@ -20,7 +20,7 @@ static void append_hex(const char *hex, struct buffer *to)
         memcpy(digits, hex, 2);
         uint8_t byte = (uint8_t)strtoul(digits, &end, 16);
         CHECK(*end == '\0');
-        CHECK(buffer_append(to, &byte, 1) == ERR_OK);
+        buffer_append(to, &byte, 1);
     }
 }
 

@@ -56,15 +56,15 @@ static bool one_in(struct strange *strange, uint64_t count)
 
 static void append(struct buffer *to, const void *bytes, size_t len)
 {
-    CHECK(buffer_append(to, bytes, len) == ERR_OK);
+    buffer_append(to, bytes, len);
 }
 
 static void append_varint(struct buffer *to, uint64_t number)
 {
     for (; number > 0x7f; number >>= 7) {
-        CHECK(buffer_append_u8(to, (uint8_t)(number | 0x80)) == ERR_OK);
+        buffer_append_u8(to, (uint8_t)(number | 0x80));
     }
-    CHECK(buffer_append_u8(to, (uint8_t)number) == ERR_OK);
+    buffer_append_u8(to, (uint8_t)number);
 }
 
 static void append_number(struct buffer *to, uint32_t field, uint64_t number)

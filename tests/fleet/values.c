@@ -38,14 +38,14 @@ static void parse(const struct version *version, struct values *out)
     struct buffer text = {0};
     struct buffer problem = {0};
 
-    (void)buffer_printf(&text, NAME " = %u\n", version->values[0]);
+    buffer_printf(&text, NAME " = %u\n", version->values[0]);
     for (size_t line = 1; line < VALUE_LINES; line++) {
         for (const char *digit = digits[line]; version->values[line] != 0 && *digit != '\0';
              digit++) {
-            (void)buffer_printf(&text, "%s*%c", digit == digits[line] ? "[" : ", ", *digit);
+            buffer_printf(&text, "%s*%c", digit == digits[line] ? "[" : ", ", *digit);
         }
         if (version->values[line] != 0) {
-            (void)buffer_printf(&text, "]\n" NAME " = %u\n", version->values[line]);
+            buffer_printf(&text, "]\n" NAME " = %u\n", version->values[line]);
         }
     }
     values_init(out, "");

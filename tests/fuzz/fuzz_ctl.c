@@ -22,8 +22,8 @@ static void take_lines(struct ctl_input *input, struct buffer *out)
         CHECK(len > 0 && memchr(text, '\n', len) == NULL);
         (void)ctl_line_parse(text, len, &line, &reason);
         ctl_line_done(&line);
-        (void)buffer_append(out, text, len);
-        CHECK(buffer_append_u8(out, '\n') == ERR_OK);
+        buffer_append(out, text, len);
+        buffer_append_u8(out, '\n');
     }
 }
 

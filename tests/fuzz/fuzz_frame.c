@@ -82,7 +82,7 @@ static void take_framed(const uint8_t *data, size_t size)
     }
     message_len = get_be16(data) % (size - 1);
     CHECK(frame_begin(&bytes, &start) == ERR_OK);
-    CHECK(buffer_append(&bytes, data + 2, size - 2) == ERR_OK);
+    buffer_append(&bytes, data + 2, size - 2);
     CHECK(frame_end(&bytes, start, size - 2 - message_len) == ERR_OK);
     CHECK(frame_parse(bytes.data, bytes.len, &frame) == FRAME_WHOLE);
     CHECK_OP(frame.message_len, ==, message_len);

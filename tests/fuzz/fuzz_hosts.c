@@ -62,8 +62,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         (void)replica_fixture_begin(&fixture, (struct replica_settings){0});
     }
     check_file(the_fixture->replica, data, size);
-    if (frame_begin(&framed, &start) == ERR_OK && buffer_append(&framed, data, size) == ERR_OK &&
-        frame_end(&framed, start, /* raw_len */ 0) == ERR_OK) {
+    CHECK(frame_begin(&framed, &start) == ERR_OK);
+    buffer_append(&framed, data, size);
+    if (frame_end(&framed, start, /* raw_len */ 0) == ERR_OK) {
         check_file(the_fixture->replica, framed.data, framed.len);
     }
     buffer_done(&framed);

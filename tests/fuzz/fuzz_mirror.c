@@ -45,9 +45,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         size_t message_len = MIN(get_be16(data + at), size - at - 4);
         size_t raw_len = MIN(get_be16(data + at + 2), size - at - 4 - message_len);
         size_t start = 0;
-        CHECK(frame_begin(&framed, &start) == ERR_OK &&
-              buffer_append(&framed, data + at + 4, message_len + raw_len) == ERR_OK &&
-              frame_end(&framed, start, raw_len) == ERR_OK);
+        CHECK(frame_begin(&framed, &start) == ERR_OK);
+        buffer_append(&framed, data + at + 4, message_len + raw_len);
+        CHECK(frame_end(&framed, start, raw_len) == ERR_OK);
         at += 4 + message_len + raw_len;
     }
     read_and_save(framed.data, framed.len);

@@ -20,8 +20,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     pem_find_private_keys(&text, keys);
     omap_remove(keys, BODY, strlen(BODY));
     text = (struct buffer){0};
-    CHECK(buffer_append(&text, data, size) == ERR_OK &&
-          buffer_printf(&text, "\n-----BEGIN " LABEL "\n" BODY "\n-----END " LABEL) == ERR_OK);
+    buffer_append(&text, data, size);
+    buffer_printf(&text, "\n-----BEGIN " LABEL "\n" BODY "\n-----END " LABEL);
     pem_find_private_keys(&text, keys);
     CHECK(omap_get(keys, BODY, strlen(BODY)) != NULL);
     buffer_done(&text);

@@ -38,8 +38,9 @@ static void append_frame(struct buffer *out, const uint8_t *message, size_t len)
 {
     size_t start = 0;
 
-    CHECK(frame_begin(out, &start) == ERR_OK && buffer_append(out, message, len) == ERR_OK &&
-          frame_end(out, start, 0) == ERR_OK);
+    CHECK(frame_begin(out, &start) == ERR_OK);
+    buffer_append(out, message, len);
+    CHECK(frame_end(out, start, 0) == ERR_OK);
 }
 
 static void append_message(struct buffer *out, const Wire__ToClient *message)
@@ -162,7 +163,8 @@ static bool play(struct script *script, enum step step, const uint8_t *data, siz
     case STEP_PONG:
         return send_pong(script);
     case STEP_NOISE:
-        return buffer_append(queued, data, len) == ERR_OK;
+        buffer_append(queued, data, len);
+        return true;
     case STEP_MESSAGE:
     case STEPS:
         return send_message(script, data, len);

@@ -62,11 +62,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size > INI_BYTES_MAX / 16) {
         return 0; /* Its escapes might exceed the limit of a file. */
     }
-    CHECK(buffer_append(&text, data, size) == ERR_OK);
+    buffer_append(&text, data, size);
     try_json(&text, /* wanted */ NULL);
-    CHECK(buffer_append_u8(&text, '\0') == ERR_OK);
+    buffer_append_u8(&text, '\0');
     try_string((const char *)text.data);
-    CHECK(buffer_printf(&line, VALUES_ESCAPED " a = %s", (const char *)text.data) == ERR_OK);
+    buffer_printf(&line, VALUES_ESCAPED " a = %s", (const char *)text.data);
     (void)parse(&line, &values);
     values_done(&values);
     buffer_done(&text);

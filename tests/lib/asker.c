@@ -45,7 +45,7 @@ const char *asker_word_text(const char *word)
     struct client_conn *conn = asker_word(word);
 
     assert_true(conn->closed);
-    assert_ok(buffer_append_u8(&conn->bytes, 0));
+    buffer_append_u8(&conn->bytes, 0);
     client_closed(the_fixture->replica, conn->client);
     return (const char *)conn->bytes.data;
 }
@@ -163,7 +163,7 @@ struct asker_answer asker_take(struct client_conn *conn)
 {
     assert_true(asker_has_answer(conn));
     buffer_clear(&conn->taken);
-    assert_ok(buffer_append(&conn->taken, conn->bytes.data + 4, get_be32(conn->bytes.data)));
+    buffer_append(&conn->taken, conn->bytes.data + 4, get_be32(conn->bytes.data));
     buffer_consume(&conn->bytes, 4 + conn->taken.len);
 
     struct asker_answer answer = {.body = jute_in(conn->taken.data, conn->taken.len)};

@@ -116,8 +116,8 @@ static void on_message(const struct client_conn *conn, const Wire__ToClient *mes
                                                                     (int)change->kind)
                                    ->name +
                                strlen("EVENT_");
-            assert_ok(buffer_printf(&bound.changes, "%s %.*s; ", kind, (int)change->path.len,
-                                    (const char *)change->path.data));
+            buffer_printf(&bound.changes, "%s %.*s; ", kind, (int)change->path.len,
+                          (const char *)change->path.data);
         }
     }
 }

@@ -147,8 +147,7 @@ static inline void bench_start(size_t count)
     struct buffer servers = {0};
     struct buffer error = {0};
     for (size_t i = 0; i < count; i++) {
-        assert_int_equal(buffer_printf(&servers, "%sunix:%s", i > 0 ? "," : "", bench.fake[i].path),
-                         ERR_OK);
+        buffer_printf(&servers, "%sunix:%s", i > 0 ? "," : "", bench.fake[i].path);
     }
     options.servers = options.servers != NULL ? options.servers : (const char *)servers.data;
     options.promises = options.session;

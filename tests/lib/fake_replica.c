@@ -82,7 +82,7 @@ void fake_bytes(struct fake_replica *fake, const void *bytes, size_t len)
 {
     struct buffer copy = {0};
 
-    CHECK(buffer_append(&copy, bytes, len) == ERR_OK);
+    buffer_append(&copy, bytes, len);
     send_buffer(fake, &copy);
 }
 

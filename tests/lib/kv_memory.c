@@ -16,13 +16,13 @@ static bool get(void *context, const void *key, size_t key_len, struct buffer *o
     if (entry == NULL) {
         return false;
     }
-    CHECK(buffer_append(out, entry->value, entry->value_len) == ERR_OK);
+    buffer_append(out, entry->value, entry->value_len);
     return true;
 }
 
 static void put(void *context, const void *key, size_t key_len, const void *value, size_t value_len)
 {
-    CHECK(omap_put(context, key, key_len, value != NULL ? value : "", value_len) == ERR_OK);
+    omap_put(context, key, key_len, value != NULL ? value : "", value_len);
 }
 
 static void remove_row(void *context, const void *key, size_t key_len)

@@ -124,7 +124,7 @@ struct client *load_connect(uv_loop_t *loop, struct client_options options, char
     struct client *client = NULL;
 
     for (size_t i = 0; i < count; i++) {
-        load_check(buffer_printf(&list, i != 0 ? ",%s" : "%s", servers[(first + i) % count]));
+        buffer_printf(&list, i != 0 ? ",%s" : "%s", servers[(first + i) % count]);
     }
     options.servers = (const char *)list.data;
     options.program = program_invocation_short_name;

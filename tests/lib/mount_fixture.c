@@ -23,8 +23,7 @@
 
 /* Appends to a text if the condition holds. */
 #define NOTE_IF(condition, text, ...) \
-    assert_true(!(condition) || buffer_printf(text, __VA_ARGS__) == ERR_OK)
-#define NOTE(text, ...) assert_int_equal(buffer_printf(text, __VA_ARGS__), ERR_OK)
+    ((condition) ? (void)buffer_printf(text, __VA_ARGS__) : (void)0)
 
 struct mount_fixture env;
 struct inode *root;
@@ -113,7 +112,7 @@ void fixture_reply(struct fixture_waiter *waiter, const char *result)
 {
     assert_false(waiter->is_answered);
     waiter->is_answered = true;
-    NOTE(&env.events, "; %s -> %s", waiter->name, result);
+    buffer_printf(&env.events, "; %s -> %s", waiter->name, result);
 }
 
 struct fixture_waiter *fixture_waiter(const char *name)
@@ -283,7 +282,7 @@ static void note_ranges(struct buffer *text, Wire__Range *const *ranges, size_t 
 {
     for (size_t i = 0; i < count; i++) {
         ProtobufCBinaryData data = ranges[i]->data;
-        NOTE(text, " %" PRIu64 ":", ranges[i]->offset);
+        buffer_printf(text, " %" PRIu64 ":", ranges[i]->offset);
         NOTE_IF(data.len <= SHOWN_BYTES_MAX, text, "%.*s", (int)data.len, (const char *)data.data);
         NOTE_IF(data.len > SHOWN_BYTES_MAX, text, "%zuK", data.len / 1024);
     }
@@ -293,7 +292,7 @@ static void note_write(struct fixture_call *call, const Wire__WriteOp *write)
 {
     struct buffer *text = &call->text;
     call->upload = write->upload;
-    NOTE(text, "write%s", write->truncate ? " truncate" : "");
+    buffer_printf(text, "write%s", write->truncate ? " truncate" : "");
     note_ranges(text, write->ranges, write->n_ranges);
     NOTE_IF(write->append.len > 0, text, " +%.*s", (int)write->append.len,
             (const char *)write->append.data);
@@ -309,8 +308,8 @@ static void note_chunk(struct fixture_call *call, const Wire__Part *part)
     call->upload = chunk->upload;
     call->chunk = chunk->number;
     call->chunk_hash = XXH3_64bits(chunk->data.data, chunk->data.len);
-    NOTE(&call->text, "chunk %" PRIu32 " %c:%zuK", chunk->number, chunk->data.data[0],
-         chunk->data.len / 1024);
+    buffer_printf(&call->text, "chunk %" PRIu32 " %c:%zuK", chunk->number, chunk->data.data[0],
+                  chunk->data.len / 1024);
 }
 
 /* Records a SetattrOp followed by a WriteOp. */
@@ -323,7 +322,7 @@ static void note_permissions_and_write(struct fixture_call *call, const Wire__Mu
     assert_true(setattr->set_mode && setattr->set_uid && setattr->set_gid);
     assert_non_null(setattr->yields);
     assert_int_equal(setattr->at->ino, multi->parts[1]->write->at->ino);
-    NOTE(&call->text, "rights %o %u:%u, ", setattr->mode, setattr->uid, setattr->gid);
+    buffer_printf(&call->text, "rights %o %u:%u, ", setattr->mode, setattr->uid, setattr->gid);
     note_write(call, multi->parts[1]->write);
 }
 
@@ -333,9 +332,9 @@ static void note_lock(struct buffer *text, const Wire__LockOp *lock)
                                         [WIRE__LOCK_TYPE__LOCK_TYPE_READ] = "share",
                                         [WIRE__LOCK_TYPE__LOCK_TYPE_WRITE] = "lock"};
     if (lock->cancel != 0) {
-        NOTE(text, "cancel %" PRIu64, lock->cancel);
+        buffer_printf(text, "cancel %" PRIu64, lock->cancel);
     } else {
-        NOTE(text, "%s", types[lock->type]);
+        buffer_printf(text, "%s", types[lock->type]);
         NOTE_IF(lock->space == WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK, text, " flock");
         NOTE_IF(lock->owner != USUAL_OWNER, text, " owner=%" PRIu64, lock->owner);
     }
@@ -351,7 +350,8 @@ static void note_op(struct fixture_call *call, const Wire__Op *op, bool tell_me)
         NOTE_IF(!op->stage->drop, text, "part %" PRIu32, op->stage->part);
         note_ranges(text, op->stage->ranges, op->stage->n_ranges);
     } else if (op->body_case == WIRE__OP__BODY_REMOVE) {
-        NOTE(text, "remove%s%s", op->remove->owned ? " owned" : "", tell_me ? " tell_me" : "");
+        buffer_printf(text, "remove%s%s", op->remove->owned ? " owned" : "",
+                      tell_me ? " tell_me" : "");
         note_ino(text, op->remove->at->ino);
     } else if (op->body_case == WIRE__OP__BODY_LOCK) {
         note_lock(text, op->lock);
@@ -364,8 +364,9 @@ static void note_op(struct fixture_call *call, const Wire__Op *op, bool tell_me)
     } else if (op->body_case == WIRE__OP__BODY_MULTI) {
         note_permissions_and_write(call, op->multi);
     } else {
-        NOTE(text, "%s",
-             protobuf_c_message_descriptor_get_field(&wire__op__descriptor, op->body_case)->name);
+        buffer_printf(
+            text, "%s",
+            protobuf_c_message_descriptor_get_field(&wire__op__descriptor, op->body_case)->name);
     }
 }
 
@@ -375,17 +376,18 @@ static void note_request(struct fixture_call *call, const Wire__Request *request
     if (request->body_case == WIRE__REQUEST__BODY_OP) {
         note_op(call, request->op, request->tell_me);
     } else if (request->body_case == WIRE__REQUEST__BODY_DATA) {
-        NOTE(text, "read");
+        buffer_printf(text, "read");
         NOTE_IF(request->data->offset > 0, text, " from=%" PRIu64, request->data->offset);
         NOTE_IF(request->data->mzxid != 0, text, " of=%" PRIu64, request->data->mzxid);
         note_ino(text, request->data->at->ino);
     } else if (request->body_case == WIRE__REQUEST__BODY_LOCK) {
-        NOTE(text, "query %" PRIu64, request->lock->ticket);
+        buffer_printf(text, "query %" PRIu64, request->lock->ticket);
         note_ino(text, request->lock->ino);
     } else {
-        NOTE(text, "%s",
-             protobuf_c_message_descriptor_get_field(&wire__request__descriptor, request->body_case)
-                 ->name);
+        buffer_printf(
+            text, "%s",
+            protobuf_c_message_descriptor_get_field(&wire__request__descriptor, request->body_case)
+                ->name);
     }
     NOTE_IF(request->fence != 0, text, " fence=%" PRIu64, request->fence);
     NOTE_IF(request->identity != NULL && request->identity->uid != 0, text, " uid=%" PRIu32,
@@ -404,7 +406,7 @@ struct call *client_call(struct client *client, Wire__Request *request,
     struct fixture_call *call = &env.call[env.call_count++];
     call->options = *options;
     note_request(call, request);
-    NOTE(&env.events, "; %s", (const char *)call->text.data);
+    buffer_printf(&env.events, "; %s", (const char *)call->text.data);
     return (struct call *)(void *)call;
 }
 

@@ -93,11 +93,11 @@ const char *ensemble_role_name(enum raft_role role)
 
 /* ---- trace ---- */
 
-#define TRACE(e, ...)                                                 \
-    do {                                                              \
-        if ((e)->traced) {                                            \
-            CHECK(buffer_printf(&(e)->trace, __VA_ARGS__) == ERR_OK); \
-        }                                                             \
+#define TRACE(e, ...)                                \
+    do {                                             \
+        if ((e)->traced) {                           \
+            buffer_printf(&(e)->trace, __VA_ARGS__); \
+        }                                            \
     } while (0)
 
 static void trace_entries(struct ensemble *e, struct raft_entry *const *entries, size_t count)

@@ -164,7 +164,7 @@ const char *store_fixture_get(struct store_fixture *fixture, const char *key)
         CHECK_OP(fixture->value.len, ==, 0);
         return NULL;
     }
-    CHECK_OP(buffer_append_u8(&fixture->value, 0), ==, ERR_OK);
+    buffer_append_u8(&fixture->value, 0);
     return (const char *)fixture->value.data;
 }
 
@@ -203,7 +203,7 @@ void store_fixture_change(struct store_fixture *fixture, struct omap *model, uns
     if (model != NULL && is_remove) {
         omap_remove(model, key, key_len);
     } else if (model != NULL) {
-        CHECK(omap_put(model, key, key_len, value, value_len) == ERR_OK);
+        omap_put(model, key, key_len, value, value_len);
     }
 }
 
@@ -255,8 +255,7 @@ struct omap *store_fixture_copy(const struct omap *model)
     CHECK(copy != NULL);
     for (const struct omap_entry *entry = omap_seek(model, NULL, 0); entry != NULL;
          entry = omap_next(model, entry)) {
-        CHECK_OP(omap_put(copy, entry->key, entry->key_len, entry->value, entry->value_len), ==,
-                 ERR_OK);
+        omap_put(copy, entry->key, entry->key_len, entry->value, entry->value_len);
     }
     return copy;
 }

@@ -20,7 +20,7 @@ static struct stream_hub hub;
 static inline void streams_init(void)
 {
     assert_int_equal(uv_loop_init(&loop), 0);
-    assert_ok(stream_hub_init(&hub, &loop));
+    stream_hub_init(&hub, &loop);
 }
 
 static inline void streams_iteration(void)

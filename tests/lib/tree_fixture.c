@@ -109,7 +109,7 @@ static bool is_first_name(struct count *count, const struct node_attr *attr)
         for (size_t i = 0; i < count->linked.len / 8; i++) {
             is_first = is_first && linked[i] != attr->ino;
         }
-        assert_int_equal(buffer_append(&count->linked, &attr->ino, 8), ERR_OK);
+        buffer_append(&count->linked, &attr->ino, 8);
     }
     return is_first;
 }
@@ -119,7 +119,7 @@ static void note_session(struct count *count, const struct node_attr *attr)
     uint64_t session = attr->owner != 0 ? attr->owner : attr->within;
 
     if (session != 0) {
-        assert_int_equal(buffer_append_be64(&count->sessions, session), ERR_OK);
+        buffer_append_be64(&count->sessions, session);
     }
 }
 
@@ -140,7 +140,7 @@ static void count_node(struct count *count, const struct node_attr *attr)
     /* `creates` does not count the two built-in nodes for ZooKeeper clients, hence the + 2. */
     assert_true(attr->children <= attr->creates + 2);
     if (attr->kind == NODE_DIR || attr->kind == NODE_PLAIN) {
-        assert_int_equal(buffer_append_be64(&count->inos, attr->ino), ERR_OK);
+        buffer_append_be64(&count->inos, attr->ino);
     } else {
         assert_int_equal(attr->creates, 0);
     }
@@ -277,7 +277,7 @@ static bool add_child(void *arg, const uint8_t *name, size_t name_len, uint64_t 
     count->nodes++;
     count->data_bytes += attr->data_bytes;
     if (attr->children != 0) {
-        assert_int_equal(buffer_append_be64(&count->inos, attr->ino), ERR_OK);
+        buffer_append_be64(&count->inos, attr->ino);
     }
     return true;
 }
@@ -290,7 +290,7 @@ static void check_quota(struct tree_fixture *fixture, uint64_t ino)
     struct node_attr attr;
     bool end = false;
 
-    assert_int_equal(buffer_append_be64(&count.inos, ino), ERR_OK);
+    buffer_append_be64(&count.inos, ino);
     for (size_t i = 0; i < count.inos.len; i += 8) {
         struct tree_address at = {.ino = get_be64(count.inos.data + i)};
         assert_int_equal(

@@ -51,15 +51,15 @@ static void trace_status(uint64_t id)
 {
     struct raft_status s = ensemble_status(e, id);
 
-    (void)buffer_printf(&e->trace,
-                        "%" PRIu64 ": %s term=%" PRIu64 " vote=%" PRIu64 " leader=%" PRIu64
-                        " ready=%d commit=%" PRIu64 " durable=%" PRIu64 " last=%" PRIu64 "\n",
-                        id, ensemble_role_name(s.role), s.term, s.vote, s.leader, s.leader_ready,
-                        s.commit_index, s.durable_index, s.last_index);
+    buffer_printf(&e->trace,
+                  "%" PRIu64 ": %s term=%" PRIu64 " vote=%" PRIu64 " leader=%" PRIu64
+                  " ready=%d commit=%" PRIu64 " durable=%" PRIu64 " last=%" PRIu64 "\n",
+                  id, ensemble_role_name(s.role), s.term, s.vote, s.leader, s.leader_ready,
+                  s.commit_index, s.durable_index, s.last_index);
     for (size_t i = 0; i < s.peer_count && s.role == RAFT_LEADER; i++) {
-        (void)buffer_printf(
-            &e->trace, "    peer=%" PRIu64 " match=%" PRIu64 " next=%" PRIu64 " active=%d\n",
-            s.peer[i].id, s.peer[i].match_index, s.peer[i].next_index, s.peer[i].active);
+        buffer_printf(&e->trace,
+                      "    peer=%" PRIu64 " match=%" PRIu64 " next=%" PRIu64 " active=%d\n",
+                      s.peer[i].id, s.peer[i].match_index, s.peer[i].next_index, s.peer[i].active);
     }
 }
 
@@ -138,7 +138,7 @@ static void run_line(const char *line)
     } else {
         enum err err = run_command(number(1, 0));
         if (err != ERR_OK) {
-            assert_ok(buffer_printf(&e->trace, "%s: error %s\n", words[1], err_name(err)));
+            buffer_printf(&e->trace, "%s: error %s\n", words[1], err_name(err));
         }
     }
 }
@@ -149,14 +149,14 @@ static void run_script(FILE *script, struct buffer *out)
     char line[1024];
 
     while (fgets(line, sizeof(line), script) != NULL) {
-        assert_ok(buffer_printf(out, "%s", line));
+        buffer_printf(out, "%s", line);
         if (strcmp(line, "----\n") != 0) {
             run_line(line);
             continue;
         }
         CHECK(e != NULL);
-        assert_ok(buffer_append(out, e->trace.data, e->trace.len));
-        assert_ok(buffer_printf(out, "\n"));
+        buffer_append(out, e->trace.data, e->trace.len);
+        buffer_printf(out, "\n");
         buffer_clear(&e->trace);
         while (fgets(line, sizeof(line), script) != NULL && line[0] != '\n') {
         }

@@ -27,8 +27,7 @@ void sim_only_one(struct sim *sim, struct omap *map, uint64_t key, uint64_t valu
     put_be64(value_bytes, value);
     const struct omap_entry *entry = omap_get(map, key_bytes, sizeof key_bytes);
     if (entry == NULL) {
-        CHECK(omap_put(map, key_bytes, sizeof key_bytes, value_bytes, sizeof value_bytes) ==
-              ERR_OK);
+        omap_put(map, key_bytes, sizeof key_bytes, value_bytes, sizeof value_bytes);
     } else if (memcmp(entry->value, value_bytes, sizeof value_bytes) != 0) {
         sim_failed(sim, what, key, value);
     }
@@ -227,7 +226,7 @@ static bool note_created(void *arg, const uint8_t *name, size_t name_len, uint64
     if (omap_get(found->once, data.data, data.len) != NULL) {
         sim_failed(found->sim, "a create was applied twice", attr->ino, data.len);
     }
-    CHECK(omap_put(found->once, data.data, data.len, "", 0) == ERR_OK);
+    omap_put(found->once, data.data, data.len, "", 0);
     buffer_done(&data);
     found->count++;
     return true;

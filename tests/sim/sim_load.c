@@ -501,7 +501,7 @@ static void write_answered(struct sim_client *client, struct sim_write *write,
     } else if (err == ERR_OK && (done.kind == SIM_WRITE_CREATE || done.kind == SIM_WRITE_MULTI)) {
         char data[48];
         int len = snprintf(data, sizeof data, "%" PRIu64 ":%" PRIu64, client->id, done.value);
-        CHECK(omap_put(sim->known.acked, data, (size_t)len, "", 0) == ERR_OK);
+        omap_put(sim->known.acked, data, (size_t)len, "", 0);
     } else if (err == ERR_STAGE_LOST) {
         begin(client, SIM_WRITE_DROP, done.value);
     } else if (err == ERR_OK && (done.kind == SIM_WRITE_SET || done.kind == SIM_WRITE_COMMIT)) {

@@ -206,7 +206,7 @@ static void node_put(struct sim_model *model, const void *path, size_t path_len,
     if (data->len > 0) {
         memcpy(value + sizeof *node, data->data, data->len);
     }
-    CHECK(omap_put(model->nodes, path, path_len, value, sizeof *node + data->len) == ERR_OK);
+    omap_put(model->nodes, path, path_len, value, sizeof *node + data->len);
 }
 
 /* Counts a create in the directory of `path`; returns false if that directory is missing. *out_session is the
@@ -278,7 +278,7 @@ static enum err upload(struct sim_model *model, uint64_t session, const Wire__Up
     if (omap_get(model->parts, key, sizeof key) != NULL) {
         return ERR_EXISTS;
     }
-    CHECK(omap_put(model->parts, key, sizeof key, op->append.data, op->append.len) == ERR_OK);
+    omap_put(model->parts, key, sizeof key, op->append.data, op->append.len);
     return ERR_OK;
 }
 
@@ -295,7 +295,7 @@ static bool parts_gather(const struct sim_model *model, uint64_t session, const 
         if (get_be32(entry->key + 16) != count++) {
             return false;
         }
-        CHECK(buffer_append(out, entry->value, entry->value_len) == ERR_OK);
+        buffer_append(out, entry->value, entry->value_len);
         entry = omap_next(model->parts, entry);
     }
     return count == op->upload_parts;
@@ -444,7 +444,7 @@ static void answer_keep(struct sim_model *model, uint64_t session, uint64_t sequ
     put_be64(key + 8, sequence % SESSION_WINDOW);
     put_be64(value, sequence);
     put_be64(value + 8, index);
-    CHECK(omap_put(model->answers, key, sizeof key, value, sizeof value) == ERR_OK);
+    omap_put(model->answers, key, sizeof key, value, sizeof value);
 }
 
 /* Clients cancel only commands that cannot be undone. */

@@ -25,8 +25,9 @@ static void copy(struct omap *nodes, const uint8_t *from, const uint8_t *to)
 {
     struct buffer value = {0};
     const struct omap_entry *entry = omap_get(nodes, from, PATH_LEN);
-    CHECK(entry != NULL && buffer_append(&value, entry->value, entry->value_len) == ERR_OK);
-    CHECK(omap_put(nodes, to, PATH_LEN, value.data, value.len) == ERR_OK);
+    CHECK(entry != NULL);
+    buffer_append(&value, entry->value, entry->value_len);
+    omap_put(nodes, to, PATH_LEN, value.data, value.len);
     buffer_done(&value);
 }
 

@@ -209,7 +209,8 @@ static bool node_get(const struct omap *nodes, const Wire__Address *at, struct m
 
 static enum err node_put(struct omap *nodes, const Wire__Address *at, const struct model_node *node)
 {
-    return omap_put(nodes, at->path.data, at->path.len, node, sizeof *node);
+    omap_put(nodes, at->path.data, at->path.len, node, sizeof *node);
+    return ERR_OK;
 }
 
 static void reap(struct omap *nodes, uint64_t ino)
@@ -286,7 +287,8 @@ enum err sim_rare_add_piece(struct omap *parts, const Wire__Command *command, ui
     }
     *last_ino += chunk.pieces++ == 0 ? 1 : 0;
     chunk.newest_sequence = command->sequence;
-    return omap_put(parts, chunk.key, sizeof chunk.key, &chunk, sizeof chunk);
+    omap_put(parts, chunk.key, sizeof chunk.key, &chunk, sizeof chunk);
+    return ERR_OK;
 }
 
 enum err sim_rare_use_chunk(struct omap *parts, const struct omap *nodes,

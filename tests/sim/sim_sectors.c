@@ -194,7 +194,7 @@ void sim_sectors_check_vote(struct sim_node *node)
     uint64_t len = 0;
     CHECK(log_open(&options, &log, &old, NULL) == ERR_OK);
     const uint8_t *bytes = sim_disk_bytes(disk, path, &len);
-    CHECK(buffer_append(&before, bytes, len) == ERR_OK);
+    buffer_append(&before, bytes, len);
     CHECK(log_save_term(log, old.term + 1, node->id) == ERR_OK);
     log_close(log);
     check_vote_copies(node, disk, old.term + 1, len);

@@ -32,7 +32,7 @@ static struct letter *letter_of_bytes(struct client_conn *conn, const void *byte
 {
     struct letter *letter = sim_new(sizeof *letter);
     letter->conn = conn;
-    CHECK(buffer_append(&letter->bytes, bytes, len) == ERR_OK);
+    buffer_append(&letter->bytes, bytes, len);
     return letter;
 }
 

@@ -50,7 +50,7 @@ static void state_changes(struct sim_node *node, const uint8_t *row)
         return;
     }
     buffer_clear(&node->state_before);
-    CHECK(buffer_append(&node->state_before, before->value, before->value_len) == ERR_OK);
+    buffer_append(&node->state_before, before->value, before->value_len);
     if (node->sim->plant == PLANT_DEDUP_DROPPED &&
         get_be64(before->value + STATE_TERM) != get_be64(row + STATE_TERM)) {
         drop_answers(node);
@@ -66,9 +66,9 @@ static void flush_apart(struct sim_node *node)
         sim_store_copy(&node->flushed, node->rows);
         return;
     }
-    CHECK(buffer_append(&state, entry->value, entry->value_len) == ERR_OK);
+    buffer_append(&state, entry->value, entry->value_len);
     sim_store_copy(&node->flushed, node->rows);
-    CHECK(omap_put(node->flushed, state_key, sizeof state_key, state.data, state.len) == ERR_OK);
+    omap_put(node->flushed, state_key, sizeof state_key, state.data, state.len);
     buffer_done(&state);
 }
 
@@ -78,7 +78,7 @@ uint64_t sim_store_tear(struct sim_node *node, struct omap *rows)
     if (node->sim->plant != PLANT_SNAPSHOT_TWICE || state->len == 0) {
         return 0;
     }
-    CHECK(omap_put(rows, state_key, sizeof state_key, state->data, state->len) == ERR_OK);
+    omap_put(rows, state_key, sizeof state_key, state->data, state->len);
     return 1;
 }
 
@@ -178,7 +178,7 @@ void sim_store_copy(struct omap **to, const struct omap *from)
     CHECK(*to != NULL);
     const struct omap_entry *entry = omap_seek(from, NULL, 0);
     for (; entry != NULL; entry = omap_next(from, entry)) {
-        CHECK(omap_put(*to, entry->key, entry->key_len, entry->value, entry->value_len) == ERR_OK);
+        omap_put(*to, entry->key, entry->key_len, entry->value, entry->value_len);
     }
 }
 

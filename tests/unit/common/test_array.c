@@ -13,9 +13,9 @@ TEST(an_array_keeps_its_items_while_it_grows_and_can_append_one_of_them)
 {
     ARRAY(uint64_t) numbers = {0};
 
-    assert_ok(ARRAY_APPEND(&numbers, 0));
+    ARRAY_APPEND(&numbers, 0);
     while (numbers.count < 1000) {
-        assert_ok(ARRAY_APPEND(&numbers, numbers.items[numbers.count - 1] + 3));
+        ARRAY_APPEND(&numbers, numbers.items[numbers.count - 1] + 3);
     }
     for (size_t i = 0; i < numbers.count; i++) {
         assert_int_equal(numbers.items[i], 3 * i);

@@ -30,7 +30,7 @@ TEST(an_acl_is_printed_as_it_was_written)
         struct buffer printed = {0};
         assert_row_equal(texts[i], parse(texts[i]), ERR_OK);
         assert_true(acl_is_valid(list.data, list.len));
-        assert_ok(acl_print(list.data, list.len, &printed));
+        acl_print(list.data, list.len, &printed);
         assert_bytes(printed.data, printed.len, texts[i]);
         buffer_done(&printed);
     }
@@ -63,7 +63,7 @@ TEST(too_many_lines_are_refused)
     struct buffer text = {0};
 
     for (size_t lines = 1; lines <= ACL_LINES_MAX + 1; lines++) {
-        assert_ok(buffer_printf(&text, "%sworld:anyone:r", lines == 1 ? "" : ","));
+        buffer_printf(&text, "%sworld:anyone:r", lines == 1 ? "" : ",");
         assert_int_equal(parse((char *)text.data),
                          lines <= ACL_LINES_MAX ? ERR_OK : ERR_ACL_INVALID);
     }

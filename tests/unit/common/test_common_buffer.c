@@ -19,9 +19,9 @@ static int teardown(UNUSED void **state)
 
 FIXTURE(void, NULL, teardown);
 
-static enum err append(const char *text)
+static void append(const char *text)
 {
-    return buffer_append(&buffer, text, strlen(text));
+    buffer_append(&buffer, text, strlen(text));
 }
 
 static void append_repeated(int byte, size_t count)
@@ -39,14 +39,14 @@ TEST_F(a_zeroed_buffer_is_empty_and_needs_no_setup)
     buffer_consume(&buffer, 0);
     buffer_done(&buffer);
     assert_null(buffer.data);
-    assert_ok(buffer_append(&buffer, NULL, 0));
+    buffer_append(&buffer, NULL, 0);
     assert_int_equal(buffer.len, 0);
 }
 
 TEST_F(appended_bytes_stay_in_order_when_the_buffer_grows)
 {
     for (size_t i = 0; i < 10000; i++) {
-        assert_ok(buffer_append_u8(&buffer, (uint8_t)(i * 7)));
+        buffer_append_u8(&buffer, (uint8_t)(i * 7));
         assert_true(buffer.len <= buffer.capacity);
     }
     assert_int_equal(buffer.len, 10000);
@@ -57,10 +57,10 @@ TEST_F(appended_bytes_stay_in_order_when_the_buffer_grows)
 
 TEST_F(numbers_are_written_and_read_in_big_endian_order)
 {
-    assert_ok(buffer_append_u8(&buffer, 0xab));
-    assert_ok(buffer_append_be16(&buffer, 0x1234));
-    assert_ok(buffer_append_be32(&buffer, 0x89abcdefu));
-    assert_ok(buffer_append_be64(&buffer, 0xfedcba9876543210u));
+    buffer_append_u8(&buffer, 0xab);
+    buffer_append_be16(&buffer, 0x1234);
+    buffer_append_be32(&buffer, 0x89abcdefu);
+    buffer_append_be64(&buffer, 0xfedcba9876543210u);
     assert_bytes(buffer.data, buffer.len,
                  "\xab\x12\x34\x89\xab\xcd\xef\xfe\xdc\xba\x98\x76\x54\x32\x10");
     assert_int_equal(get_be16(buffer.data + 1), 0x1234);
@@ -71,16 +71,16 @@ TEST_F(numbers_are_written_and_read_in_big_endian_order)
 TEST_F(an_append_beyond_the_maximum_changes_nothing)
 {
     buffer.max = 10;
-    assert_ok(append("12345678"));
+    append("12345678");
     assert_null(buffer_reserve(&buffer, 3));
     assert_int_equal(buffer.err, ERR_TOO_BIG);
-    assert_int_equal(append("abc"), ERR_TOO_BIG);
-    assert_int_equal(buffer_append_be32(&buffer, 1), ERR_TOO_BIG);
-    assert_int_equal(buffer_append(&buffer, "abc", SIZE_MAX), ERR_TOO_BIG);
-    assert_int_equal(buffer_printf(&buffer, "%s", "abc"), ERR_TOO_BIG);
+    append("abc");
+    buffer_append_be32(&buffer, 1);
+    buffer_append(&buffer, "abc", SIZE_MAX);
+    buffer_printf(&buffer, "%s", "abc");
     assert_null(buffer_reserve(&buffer, SIZE_MAX));
-    assert_ok(append("ab"));
-    assert_int_equal(buffer_append_u8(&buffer, 0), ERR_TOO_BIG);
+    append("ab");
+    buffer_append_u8(&buffer, 0);
     assert_bytes(buffer.data, buffer.len, "12345678ab");
     buffer_done(&buffer);
     assert_int_equal(buffer.max, 10);
@@ -88,8 +88,9 @@ TEST_F(an_append_beyond_the_maximum_changes_nothing)
 
 TEST_F(a_length_that_would_overflow_is_refused_without_a_maximum)
 {
-    assert_ok(append("a"));
-    assert_int_equal(buffer_append(&buffer, "a", SIZE_MAX), ERR_TOO_BIG);
+    append("a");
+    buffer_append(&buffer, "a", SIZE_MAX);
+    assert_int_equal(buffer.err, ERR_TOO_BIG);
     assert_null(buffer_reserve(&buffer, SIZE_MAX - 1));
     assert_int_equal(buffer.len, 1);
 }
@@ -97,16 +98,16 @@ TEST_F(a_length_that_would_overflow_is_refused_without_a_maximum)
 TEST_F(printf_appends_text_with_a_nul_that_does_not_count_for_the_maximum)
 {
     buffer.max = 11;
-    assert_ok(buffer_printf(&buffer, "zxid=%d", 17));
+    buffer_printf(&buffer, "zxid=%d", 17);
     assert_string_equal((char *)buffer.data, "zxid=17");
-    assert_ok(buffer_printf(&buffer, " %s", "abc"));
+    buffer_printf(&buffer, " %s", "abc");
     assert_string_equal((char *)buffer.data, "zxid=17 abc");
     assert_int_equal(buffer.len, 11);
 }
 
 TEST_F(printf_grows_the_buffer_for_a_long_text)
 {
-    assert_ok(buffer_printf(&buffer, "%01000d|", 5));
+    buffer_printf(&buffer, "%01000d|", 5);
     assert_int_equal(buffer.len, 1001);
     assert_int_equal(strlen((char *)buffer.data), 1001);
     assert_string_equal((char *)buffer.data + 999, "5|");
@@ -115,7 +116,7 @@ TEST_F(printf_grows_the_buffer_for_a_long_text)
 TEST_F(reserving_gives_room_and_leaves_the_length)
 {
     assert_non_null(buffer_reserve(&buffer, 0));
-    assert_ok(append("ab"));
+    append("ab");
     append_repeated('x', 5000);
     assert_int_equal(buffer.len, 5002);
     assert_memory_equal(buffer.data, "abxx", 4);
@@ -123,11 +124,11 @@ TEST_F(reserving_gives_room_and_leaves_the_length)
 
 TEST_F(consuming_removes_bytes_from_the_front)
 {
-    assert_ok(append("abcdef"));
+    append("abcdef");
     buffer_consume(&buffer, 2);
     assert_bytes(buffer.data, buffer.len, "cdef");
     buffer_consume(&buffer, 4);
-    assert_ok(append("gh"));
+    append("gh");
     assert_bytes(buffer.data, buffer.len, "gh");
 }
 
@@ -138,8 +139,8 @@ static void append_frame(const char *message, const char *raw)
     size_t start = 0;
 
     assert_ok(frame_begin(&buffer, &start));
-    assert_ok(append(message));
-    assert_ok(append(raw));
+    append(message);
+    append(raw);
     assert_ok(frame_end(&buffer, start, strlen(raw)));
 }
 
@@ -240,14 +241,14 @@ TEST_F(the_largest_frame_is_whole_and_a_larger_one_is_removed_from_the_buffer)
     struct frame frame;
     size_t start = 0;
 
-    assert_ok(append("kept"));
+    append("kept");
     assert_ok(frame_begin(&buffer, &start));
     assert_int_equal(start, 4);
     append_repeated('m', BODY_BYTES_MAX);
     assert_ok(frame_end(&buffer, start, FRAME_RAW_BYTES_MAX));
     assert_int_equal(frame_parse(buffer.data + start, buffer.len - start, &frame), FRAME_WHOLE);
     assert_int_equal(frame.total_len, FRAME_BYTES_MAX);
-    assert_ok(append("m"));
+    append("m");
     assert_int_equal(frame_end(&buffer, start, 0), ERR_TOO_BIG);
     assert_bytes(buffer.data, buffer.len, "kept");
 
@@ -262,7 +263,7 @@ TEST_F(beginning_a_frame_in_a_full_buffer_changes_nothing)
     size_t start = 77;
 
     buffer.max = FRAME_HEADER_BYTES;
-    assert_ok(append("x"));
+    append("x");
     assert_int_equal(frame_begin(&buffer, &start), ERR_TOO_BIG);
     assert_int_equal(start, 77);
     assert_int_equal(buffer.len, 1);
@@ -272,8 +273,8 @@ TEST(a_buffer_remembers_its_first_error_until_it_is_cleared)
 {
     struct buffer text = {.max = 4};
 
-    assert_int_equal(buffer_printf(&text, "too long"), ERR_TOO_BIG);
-    assert_int_equal(buffer_append(&text, "ok", 2), ERR_OK);
+    buffer_printf(&text, "too long");
+    buffer_append(&text, "ok", 2);
     assert_int_equal(text.err, ERR_TOO_BIG);
     buffer_clear(&text);
     assert_int_equal(text.err, ERR_OK);

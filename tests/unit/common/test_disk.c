@@ -19,7 +19,7 @@ static int calls_until_failure;
 
 static bool fails(const char *call)
 {
-    assert_ok(buffer_printf(&calls, "%s;", call));
+    buffer_printf(&calls, "%s;", call);
     errno = EIO;
     return --calls_until_failure == 0;
 }

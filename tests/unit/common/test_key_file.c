@@ -58,7 +58,7 @@ TEST_F(a_written_key_is_read_back)
 {
     struct buffer text = {0};
 
-    assert_ok(key_file_write("web1", decoded, &text));
+    key_file_write("web1", decoded, &text);
     assert_string_equal((const char *)text.data,
                         "# quorumfs key web1\nname = web1\nsecret = " SECRET "\n");
     expect_key(text.data, text.len);

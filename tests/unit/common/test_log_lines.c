@@ -64,11 +64,9 @@ static void expect(const char *scope, const char *wanted)
     free(lines);
     assert_int_equal(log_lines_make(changes, count, /* joins */ true, &lines, &line_count), ERR_OK);
     for (const struct log_line *line = lines; line < lines + line_count; line++) {
-        assert_int_equal(buffer_printf(&text, "%u %s %s%s%s;", (unsigned)line->last->zxid,
-                                       kinds[line->kind], (const char *)line->path.data,
-                                       line->other.len != 0 ? " " : "",
-                                       line->other.len != 0 ? (const char *)line->other.data : ""),
-                         ERR_OK);
+        buffer_printf(&text, "%u %s %s%s%s;", (unsigned)line->last->zxid, kinds[line->kind],
+                      (const char *)line->path.data, line->other.len != 0 ? " " : "",
+                      line->other.len != 0 ? (const char *)line->other.data : "");
     }
     assert_string_equal((const char *)text.data, wanted);
     buffer_done(&text);

@@ -27,7 +27,7 @@ FIXTURE(void, setup, teardown);
 /* A `value` of NULL puts a tombstone. */
 static void put(struct omap *to, const char *key, const char *value)
 {
-    assert_ok(omap_put(to, key, strlen(key), value, value != NULL ? strlen(value) : 0));
+    omap_put(to, key, strlen(key), value, value != NULL ? strlen(value) : 0);
 }
 
 /* Returns the entries from `key` on as text. A tombstone has no `=`. Each entry must also be found by its key. */
@@ -85,18 +85,18 @@ TEST_F(a_value_may_be_overwritten_by_a_part_of_itself)
 {
     put(map, "k", "abcdef");
     const struct omap_entry *entry = omap_get(map, "k", 1);
-    assert_ok(omap_put(map, entry->key, 1, entry->value + 2, 4));
+    omap_put(map, entry->key, 1, entry->value + 2, 4);
     assert_string_equal(entries_from(""), "k=cdef ");
 }
 
 TEST_F(the_memory_of_a_large_value_is_released)
 {
-    assert_ok(omap_put(map, "k", 1, large, sizeof(large)));
+    omap_put(map, "k", 1, large, sizeof(large));
     assert_true(omap_bytes(map) > sizeof(large));
     put(map, "k", "small");
     assert_true(omap_bytes(map) < 4096);
     assert_string_equal(entries_from(""), "k=small ");
-    assert_ok(omap_put(map, "k", 1, large, sizeof(large)));
+    omap_put(map, "k", 1, large, sizeof(large));
     omap_remove(map, "k", 1);
     assert_true(omap_bytes(map) < 4096);
 }
@@ -181,8 +181,7 @@ TEST_F(random_work_equals_a_sorted_array)
         row->value_len = row->deleted ? 0 : (size_t)rand_r(&seed) % sizeof(row->value);
         memset(row->value, rand_r(&seed), sizeof(row->value));
         if (row->present) {
-            assert_ok(omap_put(map, row->key, row->key_len, row->deleted ? NULL : row->value,
-                               row->value_len));
+            omap_put(map, row->key, row->key_len, row->deleted ? NULL : row->value, row->value_len);
         } else {
             omap_remove(map, row->key, row->key_len);
         }

@@ -83,7 +83,7 @@ TEST_F(packing_appends_and_changes_nothing_if_the_result_is_too_big)
     Wire__Forward *forward = WIRE(Forward, forward, .commands = commands, .n_commands = 1);
     Wire__Ping *ping = WIRE(Ping, ping, .ping = 5);
 
-    assert_ok(buffer_append(&packed, "xy", 2));
+    buffer_append(&packed, "xy", 2);
     assert_ok(wire_pack(&ping->base, &packed));
     packed.max = 10;
     assert_int_equal(wire_pack(&forward->base, &packed), ERR_TOO_BIG);
@@ -126,7 +126,7 @@ TEST_F(an_unknown_field_is_tolerated_in_messages_and_refused_in_entries)
     static const uint8_t nested[] = {0x32, 9, 0x12, 7, 0x22, 5, 0x08, 1, UNKNOWN_FIELD};
 
     pack_command();
-    assert_ok(buffer_append(&packed, BYTES(UNKNOWN_FIELD)));
+    buffer_append(&packed, BYTES(UNKNOWN_FIELD));
     assert_ok(unpack(COMMAND, packed.data, packed.len));
     assert_int_equal(unpack_strict(COMMAND, packed.data, packed.len), ERR_MALFORMED);
     assert_ok(unpack(COMMAND, nested, sizeof(nested)));

@@ -158,7 +158,7 @@ static void append_frame(struct buffer *out, uint64_t number, size_t bytes)
 
     assert_non_null(out);
     assert_ok(frame_begin(out, &start));
-    assert_ok(buffer_append_be64(out, number));
+    buffer_append_be64(out, number);
     assert_non_null(buffer_reserve(out, bytes));
     memset(out->data + out->len, (int)number, bytes - 8);
     out->len += bytes - 8;
@@ -329,10 +329,10 @@ TEST_F(output_sent_early_arrives_once_and_in_order)
     struct buffer got = {0};
 
     for (uint64_t i = 0; sent.len < large; i++) {
-        assert_ok(buffer_append_be64(&sent, i));
+        buffer_append_be64(&sent, i);
     }
     assert_non_null(buffer_reserve(&got, large));
-    assert_ok(buffer_append(stream_send_begin(server.stream), sent.data, large));
+    buffer_append(stream_send_begin(server.stream), sent.data, large);
     stream_send_end(server.stream, ERR_OK);
     stream_send_now(server.stream);
     assert_int_equal(recv(peer_fd, got.data, 8, MSG_WAITALL), 8); /* without an iteration */
@@ -368,7 +368,7 @@ TEST_F(an_ended_stream_still_sends_its_queued_frames)
     struct buffer *out = stream_send_begin(server.stream);
     char text[8] = "";
 
-    assert_ok(buffer_append(out, "goodbye", 7));
+    buffer_append(out, "goodbye", 7);
     stream_send_end(server.stream, ERR_OK);
     stream_end(server.stream);
     ITERATION_UNTIL(server.closed);

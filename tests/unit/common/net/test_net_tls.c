@@ -180,8 +180,8 @@ TEST_F(a_peer_that_does_not_speak_tls_is_told_so)
 {
     begin(&web1);
     buffer_clear(&server.inbound);
-    assert_ok(buffer_append(&server.inbound, "GET / HTTP/1.1\r\n\r\n", 18));
-    assert_ok(buffer_append(&client.inbound, "\xD1QF\1\0\0\0\0", 8));
+    buffer_append(&server.inbound, "GET / HTTP/1.1\r\n\r\n", 18);
+    buffer_append(&client.inbound, "\xD1QF\1\0\0\0\0", 8);
     carry(4096);
     expect_failure(&client, "it does not speak TLS");
     assert_int_equal(server.state, TLS_FAILED);
@@ -218,7 +218,7 @@ TEST_F(a_recorded_handshake_opens_no_other_connection)
 
     begin(&web1);
     for (int round = 0; round < 2; round++) {
-        assert_ok(buffer_append(&recorded, server.inbound.data, server.inbound.len));
+        buffer_append(&recorded, server.inbound.data, server.inbound.len);
         deliver(&server, SIZE_MAX);
         deliver(&client, SIZE_MAX);
     }
@@ -434,7 +434,7 @@ static void connect_as(const struct identity *identity, int version, SSL_SESSION
     for (int round = 0; round < 4; round++) {
         has_sent = has_sent || (SSL_do_handshake(ssl) == 1 && SSL_write(ssl, "hello", 5) == 5);
         long len = BIO_get_mem_data(SSL_get_wbio(ssl), &bytes);
-        assert_ok(buffer_append(&server.inbound, bytes, (size_t)len));
+        buffer_append(&server.inbound, bytes, (size_t)len);
         (void)BIO_reset(SSL_get_wbio(ssl));
         deliver(&server, SIZE_MAX);
         (void)BIO_write(SSL_get_rbio(ssl), client.inbound.data, (int)client.inbound.len);

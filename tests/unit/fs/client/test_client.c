@@ -66,11 +66,10 @@ TEST_F(the_error_says_why_each_server_cannot_be_used)
     bench_start(3);
     RUN_UNTIL(bench.client->attach.met == MET_OTHER_ENSEMBLE);
     client_explain(bench.client, &text);
-    assert_int_equal(buffer_printf(&wanted,
-                                   "unix:%s: no answer; unix:%s: the replica has no leader; "
-                                   "unix:%s: the replica belongs to another ensemble",
-                                   first->path, second->path, third->path),
-                     ERR_OK);
+    buffer_printf(&wanted,
+                  "unix:%s: no answer; unix:%s: the replica has no leader; "
+                  "unix:%s: the replica belongs to another ensemble",
+                  first->path, second->path, third->path);
     assert_string_equal((const char *)wanted.data, (const char *)text.data);
     buffer_done(&text);
     buffer_done(&wanted);

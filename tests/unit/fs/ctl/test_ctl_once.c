@@ -78,9 +78,9 @@ TEST(an_edited_record_is_read_and_other_data_is_refused)
         assert_false(parse(others[i], &record));
     }
     assert_false(record_parse(TITLES, sizeof TITLES, &record)); /* with its NUL */
-    (void)buffer_printf(&text, TITLES);
+    buffer_printf(&text, TITLES);
     for (size_t runs = 1; runs <= RECORD_RUNS_MAX + 1; runs++) {
-        (void)buffer_printf(&text, LINE "ok a\n");
+        buffer_printf(&text, LINE "ok a\n");
         assert_int_equal(record_parse(text.data, text.len, &record), runs <= RECORD_RUNS_MAX);
     }
     buffer_done(&text);

@@ -55,7 +55,7 @@ FIXTURE(struct saves, setup, teardown);
 static void describe(const struct copy *copy, struct buffer *out)
 {
     buffer_clear(out);
-    (void)buffer_printf(out, "zxid %" PRIu64, copy->zxid);
+    buffer_printf(out, "zxid %" PRIu64, copy->zxid);
     for (uint64_t ino = 0; ino < 10; ino++) {
         const struct copy_node *node = copy_find(copy, ino);
         if (node == NULL) {
@@ -64,12 +64,12 @@ static void describe(const struct copy *copy, struct buffer *out)
         assert_int_equal(wire_pack(&node->attr.base, out), ERR_OK);
         for (size_t i = 0; i < copy_child_count(node); i++) {
             const struct copy_name *name = copy_child_at(node, i);
-            (void)buffer_printf(out, " %.*s=%" PRIu64, (int)name->len, name->text, name->node->ino);
+            buffer_printf(out, " %.*s=%" PRIu64, (int)name->len, name->text, name->node->ino);
         }
         const struct content *parts[] = {node->content, node->xattrs};
         for (size_t i = 0; i < 2; i++) {
-            (void)buffer_printf(out, " %" PRIx64,
-                                parts[i] != NULL ? XXH3_64bits(parts[i]->data, parts[i]->len) : 0);
+            buffer_printf(out, " %" PRIx64,
+                          parts[i] != NULL ? XXH3_64bits(parts[i]->data, parts[i]->len) : 0);
         }
     }
 }
@@ -120,9 +120,9 @@ static bool save(struct saves *saves)
     assert_ok(encode(saves, &change));
     bool is_whole = change.is_whole;
     saves->bytes.len = is_whole ? 0 : saves->bytes.len;
-    assert_ok(buffer_append(&saves->bytes, change.bytes.data, change.bytes.len));
+    buffer_append(&saves->bytes, change.bytes.data, change.bytes.len);
     buffer_clear(&saves->unerased);
-    assert_ok(buffer_append(&saves->unerased, saves->bytes.data, saves->bytes.len));
+    buffer_append(&saves->unerased, saves->bytes.data, saves->bytes.len);
     const struct mirror_dir_range *ranges = change.erased.items;
     for (size_t i = 0; i < change.erased.count; i++) {
         memset(saves->bytes.data + ranges[i].offset, 0, ranges[i].len);

@@ -40,7 +40,7 @@ static const char *lines_of(const char *written)
     assert_int_equal(add(written), ERR_OK);
     buffer_clear(&lines);
     while (ctl_input_next(&input, &text, &len)) {
-        assert_int_equal(buffer_printf(&lines, "[%.*s]", (int)len, text), ERR_OK);
+        buffer_printf(&lines, "[%.*s]", (int)len, text);
     }
     return lines.len > 0 ? (const char *)lines.data : "";
 }

@@ -276,7 +276,7 @@ static void check_upload(void)
         Wire__UploadOp part = WIRE__UPLOAD_OP__INIT;
         assert_int_equal(patch_part(&patch, &cursor, bytes_max, &part), ERR_OK);
         bytes = part.append.len;
-        assert_int_equal(buffer_append(&append, part.append.data, part.append.len), ERR_OK);
+        buffer_append(&append, part.append.data, part.append.len);
         for (size_t i = 0; i < part.n_ranges; i++) {
             const Wire__Range *range = part.ranges[i];
             assert_int_equal(

@@ -68,9 +68,9 @@ static size_t list(struct buffer *out)
         assert_ok(hosts_page(the_fixture->replica, &read, &page));
         for (size_t i = 0; i < page->n_hosts; i++) {
             const Wire__Host *row = page->hosts[i];
-            assert_ok(buffer_printf(out, "%.*s %.*s %.*s %u; ", (int)row->name.len, row->name.data,
-                                    (int)row->key.len, row->key.data, (int)row->version.len,
-                                    row->version.data, row->mounts));
+            buffer_printf(out, "%.*s %.*s %.*s %u; ", (int)row->name.len, row->name.data,
+                          (int)row->key.len, row->key.data, (int)row->version.len,
+                          row->version.data, row->mounts);
         }
         count += page->n_hosts;
         read.key = page->next_key;

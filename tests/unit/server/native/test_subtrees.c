@@ -26,12 +26,11 @@ static void on_message(const struct client_conn *conn, const Wire__ToClient *mes
         const char *kind =
             protobuf_c_enum_descriptor_get_value(&wire__event_kind__descriptor, (int)event->kind)
                 ->name;
-        assert_ok(
-            buffer_printf(&events, "%s %.*s %s%.*s%s%s; ", kind + strlen("EVENT_"),
-                          (int)event->name.len, event->name.len > 0 ? (char *)event->name.data : "",
-                          event->changed_mzxid != 0 && event->data.len != 0 ? "+" : "=",
-                          (int)event->data.len, event->data.len > 0 ? (char *)event->data.data : "",
-                          event->own ? " own" : "", event->more ? " more" : ""));
+        buffer_printf(&events, "%s %.*s %s%.*s%s%s; ", kind + strlen("EVENT_"),
+                      (int)event->name.len, event->name.len > 0 ? (char *)event->name.data : "",
+                      event->changed_mzxid != 0 && event->data.len != 0 ? "+" : "=",
+                      (int)event->data.len, event->data.len > 0 ? (char *)event->data.data : "",
+                      event->own ? " own" : "", event->more ? " more" : "");
     }
 }
 

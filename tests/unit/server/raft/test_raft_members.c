@@ -60,7 +60,7 @@ TEST(malformed_members_are_refused)
 
     raft_members_encode(&members, &bytes);
     size_t whole = bytes.len;
-    assert_ok(buffer_append_u8(&bytes, 0));
+    buffer_append_u8(&bytes, 0);
     for (size_t len = 0; len <= bytes.len; len++) {
         assert_int_equal(raft_members_decode(exact_copy(bytes.data, len), len, &members),
                          len == whole ? ERR_OK : ERR_MALFORMED);

@@ -53,7 +53,7 @@ static void change(struct key key, const char *value, bool in_transaction)
 
     if (in_transaction) {
         struct omap *rows = omap_new();
-        assert_ok(omap_put(rows, &key, sizeof key, value, len));
+        omap_put(rows, &key, sizeof key, value, len);
         local.kv.take(local.kv.context, rows);
         omap_free(rows);
     } else if (value != NULL) {
@@ -62,7 +62,7 @@ static void change(struct key key, const char *value, bool in_transaction)
         local.kv.remove(local.kv.context, &key, sizeof key);
     }
     if (value != NULL) {
-        assert_ok(omap_put(model, &key, sizeof key, value, len));
+        omap_put(model, &key, sizeof key, value, len);
     } else {
         omap_remove(model, &key, sizeof key);
     }

@@ -34,7 +34,7 @@ FIXTURE(void, setup, teardown);
 static void put(const void *key, size_t key_len, const void *value, size_t value_len)
 {
     row_map_put(map, key, key_len, value, value_len);
-    assert_ok(omap_put(model, key, key_len, value, value_len));
+    omap_put(model, key, key_len, value, value_len);
 }
 
 static void expect_same(const struct omap_entry *row, const struct omap_entry *expected)
@@ -88,7 +88,7 @@ static void change(unsigned *seed)
         size_t key_len = store_fixture_key(seed, key);
         const uint8_t *value = rand_r(seed) % 4 == 0 ? NULL : bytes + rand_r(seed) % 256;
         size_t value_len = value != NULL ? lengths[(size_t)rand_r(seed) % COUNT(lengths)] : 0;
-        assert_ok(omap_put(model, key, key_len, value, value_len));
+        omap_put(model, key, key_len, value, value_len);
         if (rows != NULL) {
             omap_put(rows, key, key_len, value, value_len);
         } else {

@@ -172,8 +172,8 @@ TEST_F(rows_that_are_taken_from_a_map_hide_cached_rows)
     store_fixture_drain(&local);
     assert_string_equal(store_fixture_get(&local, "a"), "old");
     assert_string_equal(store_fixture_get(&local, "b"), "old");
-    assert_ok(omap_put(rows, "a", 1, "new", 3));
-    assert_ok(omap_put(rows, "b", 1, NULL, 0));
+    omap_put(rows, "a", 1, "new", 3);
+    omap_put(rows, "b", 1, NULL, 0);
     local.kv.take(local.kv.context, rows);
     assert_int_equal(omap_count(rows), 0);
     omap_free(rows);

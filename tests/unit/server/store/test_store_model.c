@@ -79,7 +79,7 @@ TEST_F(rows_that_come_and_go_in_a_large_store_equal_a_plain_map)
     for (unsigned step = 1; step <= 2 * LARGE_ROWS; step++) {
         unsigned row = (unsigned)rand_r(&seed) % LARGE_ROWS;
         local.kv.put(local.kv.context, &row, sizeof(row), &step, sizeof(step));
-        assert_ok(omap_put(model, &row, sizeof(row), &step, sizeof(step)));
+        omap_put(model, &row, sizeof(row), &step, sizeof(step));
         if (rand_r(&seed) % 3 == 0) {
             local.kv.remove(local.kv.context, &row, sizeof(row));
             omap_remove(model, &row, sizeof(row));
@@ -99,7 +99,7 @@ TEST_F(a_long_scan_returns_each_row_once)
     store_fixture_open(&local);
     for (uint32_t row = 0; row < 1000; row++) {
         local.kv.put(local.kv.context, &row, sizeof(row), "v", 1);
-        assert_ok(omap_put(model, &row, sizeof(row), "v", 1));
+        omap_put(model, &row, sizeof(row), "v", 1);
     }
     store_fixture_reopen(&local);
     store_fixture_check(&local, model);
@@ -118,7 +118,7 @@ static void apply_entry(struct store_fixture *store, struct omap *map, unsigned 
     if (store != NULL) {
         store_fixture_put(store, COUNTER, counter);
     } else {
-        assert_ok(omap_put(map, COUNTER, strlen(COUNTER), counter, strlen(counter)));
+        omap_put(map, COUNTER, strlen(COUNTER), counter, strlen(counter));
     }
 }
 

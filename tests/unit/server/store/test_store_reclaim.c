@@ -138,7 +138,7 @@ TEST_F(rows_that_never_reached_rocksdb_leave_no_tombstone)
         if (i % 2 == 0) {
             store_fixture_remove(&local, key_of(i));
         } else {
-            assert_ok(omap_put(removals, key_of(i), strlen(key_of(i)), NULL, 0));
+            omap_put(removals, key_of(i), strlen(key_of(i)), NULL, 0);
         }
     }
     local.kv.take(local.kv.context, removals);

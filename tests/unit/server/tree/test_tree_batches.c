@@ -85,7 +85,7 @@ TEST_F(a_pin_by_hand_above_a_left_one_leaves_the_agent_no_choice)
 
 static bool print_cause(void *arg, const struct tree_logged *change)
 {
-    assert_ok(buffer_append(arg, change->stop_cause.bytes, change->stop_cause.len));
+    buffer_append(arg, change->stop_cause.bytes, change->stop_cause.len);
     return true;
 }
 
@@ -104,7 +104,7 @@ TEST_F(only_a_change_of_the_deploy_gets_a_cause_and_only_once)
     assert_true(tree_history_next(TREE, 0, &history));
     assert_true(tree_history_log(TREE, &history, (struct node_name){.bytes = (const uint8_t *)""},
                                  &cursor, print_cause, &causes));
-    assert_ok(buffer_printf(&causes, "."));
+    buffer_printf(&causes, ".");
     assert_string_equal((const char *)causes.data, "first.");
     buffer_done(&causes);
 }

@@ -16,7 +16,7 @@ TREE_FIXTURE(NULL);
 static void keep(struct buffer *sample, enum err err)
 {
     assert_ok(err);
-    assert_ok(buffer_append(sample, tested->packed.data, tested->packed.len));
+    buffer_append(sample, tested->packed.data, tested->packed.len);
 }
 
 /* Packs one command of each kind, valid for an empty tree with one session. */
@@ -38,7 +38,7 @@ static void make_samples(struct buffer samples[static SAMPLES])
 static void mutate(const struct buffer *sample, struct buffer *out)
 {
     buffer_clear(out);
-    assert_ok(buffer_append(out, sample->data, sample->len));
+    buffer_append(out, sample->data, sample->len);
     for (size_t i = 0; i < 1 + random_below(3); i++) {
         out->data[random_below(sample->len)] = (uint8_t)random_below(256);
     }
@@ -46,7 +46,7 @@ static void mutate(const struct buffer *sample, struct buffer *out)
         out->len = random_below(sample->len);
     }
     if (one_in(8)) {
-        assert_ok(buffer_append(out, sample->data, sample->len));
+        buffer_append(out, sample->data, sample->len);
     }
 }
 
@@ -96,7 +96,7 @@ TEST_F(a_malformed_entry_only_advances_the_applied_index)
 TEST_F(an_entry_with_an_unknown_field_is_malformed)
 {
     make_dir("/a");
-    assert_ok(buffer_append(&tested->packed, "\xe0\x76\x01", 3));
+    buffer_append(&tested->packed, "\xe0\x76\x01", 3);
     assert_err(fixture_apply_bytes(tested, tested->packed.data, tested->packed.len), ERR_MALFORMED);
 }
 

@@ -169,8 +169,7 @@ static bool add_change(void *arg, const struct tree_logged *change)
     const struct node_name from = change->path;
     const struct node_name to = change->to_path;
 
-    assert_ok(buffer_printf(arg, "%c%.*s%.*s ", letter, (int)from.len, from.bytes, (int)to.len,
-                            to.bytes));
+    buffer_printf(arg, "%c%.*s%.*s ", letter, (int)from.len, from.bytes, (int)to.len, to.bytes);
     return false;
 }
 
@@ -225,11 +224,11 @@ TEST_F(the_log_pages_through_a_large_entry_and_finds_deep_paths)
 
     for (size_t i = 0; i < 200; i++) {
         add_part(PART(WRITE, write, WRITE_OP(.at = AT(path))));
-        assert_ok(buffer_printf(&expected, "w%s ", path + 2));
+        buffer_printf(&expected, "w%s ", path + 2);
     }
     assert_ok(apply(added_parts()));
     make_file("/h/a/a/a/a/a/a/a/a/a/a/a/a/a/a/a/a/other", NULL);
-    assert_ok(buffer_printf(&expected, "c%s ", path + 2));
+    buffer_printf(&expected, "c%s ", path + 2);
     expect_log(path + 2, (const char *)expected.data);
     buffer_done(&expected);
 }

@@ -191,7 +191,7 @@ static void set_key_count(uint64_t count)
     uint8_t row[8];
 
     put_be64(row, count);
-    assert_ok(omap_put(tested->rows, "U", 1, row, sizeof(row)));
+    omap_put(tested->rows, "U", 1, row, sizeof(row));
     reopen();
 }
 

@@ -359,12 +359,12 @@ TEST_F(a_write_under_a_lock_is_refused_when_the_lock_is_gone)
 /* Prints the lock as "flock held 0 40 1007;": space, state, index of the session, pid and time. */
 static bool print_lock(void *arg, enum lock_space space, bool waits, const struct tree_lock *lock)
 {
-    assert_ok(buffer_printf(arg, "%s %s %d %u %d;",
-                            space == LOCK_FLOCK   ? "flock"
-                            : space == LOCK_RANGE ? "range"
-                                                  : "other",
-                            waits ? "waits" : "held", (int)(lock->session - sessions[0]), lock->pid,
-                            (int)lock->since_ns));
+    buffer_printf(arg, "%s %s %d %u %d;",
+                  space == LOCK_FLOCK   ? "flock"
+                  : space == LOCK_RANGE ? "range"
+                                        : "other",
+                  waits ? "waits" : "held", (int)(lock->session - sessions[0]), lock->pid,
+                  (int)lock->since_ns);
     return true;
 }
 

@@ -355,8 +355,8 @@ static void gather_rows(struct buffer *out)
     for (const struct omap_entry *row = omap_seek(tested->rows, NULL, 0); row != NULL;
          row = omap_next(tested->rows, row)) {
         if (row->key[0] != 'M' && row->key[0] != 'W') {
-            assert_ok(buffer_append(out, row->key, row->key_len));
-            assert_ok(buffer_append(out, row->value, row->value_len));
+            buffer_append(out, row->key, row->key_len);
+            buffer_append(out, row->value, row->value_len);
         }
     }
 }

@@ -67,7 +67,7 @@ static bool add_name(void *arg, const uint8_t *name, size_t name_len, uint64_t c
     (void)cookie;
     (void)same;
     (void)attr;
-    assert_ok(buffer_append(arg, name, name_len));
+    buffer_append(arg, name, name_len);
     return true;
 }
 
@@ -119,7 +119,7 @@ static void describe(const char *path, uint64_t zxid, struct omap *out)
         (attr.owner != 0 || attr.within != 0 || history_has_setting(TREE, attr.ino))) {
         return;
     }
-    assert_ok(omap_put(out, path, strlen(path), &seen, sizeof(seen)));
+    omap_put(out, path, strlen(path), &seen, sizeof(seen));
     if (zxid != 0) {
         list_past(path, &attr, &names);
     } else if (attr.children != 0) {

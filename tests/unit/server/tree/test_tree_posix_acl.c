@@ -59,9 +59,8 @@ static void print_acl(struct buffer *out, const uint8_t *acl, size_t len)
         uint32_t id = __builtin_bswap32(get_be32(acl + at + 4));
         uint32_t tag = head & 0xffff;
         const char *class = tag <= 2 ? "u" : tag <= 8 ? "g" : tag == 0x10 ? "m" : "o";
-        assert_ok(buffer_printf(out, "%s%s:%s:%s", at > 4 ? " " : "", class,
-                                tag == 2 || tag == 8 ? formatted("%u", id) : "",
-                                perms[head >> 16 & 7]));
+        buffer_printf(out, "%s%s:%s:%s", at > 4 ? " " : "", class,
+                      tag == 2 || tag == 8 ? formatted("%u", id) : "", perms[head >> 16 & 7]);
     }
 }
 
@@ -82,13 +81,13 @@ static enum err create_masked(const char *path, enum node_kind kind, uint32_t mo
 static void print_xattr(void *list, const uint8_t *name, size_t name_len, const uint8_t *value,
                         size_t value_len)
 {
-    assert_ok(buffer_printf(list, "%.*s=", (int)name_len, name));
+    buffer_printf(list, "%.*s=", (int)name_len, name);
     if (name_len > 16 && memcmp(name, "system.posix_acl", 16) == 0) {
         print_acl(list, value, value_len);
     } else {
-        assert_ok(buffer_append(list, value, value_len));
+        buffer_append(list, value, value_len);
     }
-    assert_ok(buffer_append(list, ";", 1));
+    buffer_append(list, ";", 1);
 }
 
 /* Checks the mode and the extended attributes of a node, as the current identity sees them. */
@@ -148,11 +147,11 @@ TEST_F(only_complete_and_ordered_acls_are_valid)
     assert_false(is_valid_with_byte(12, 0x44)); /* an unknown tag */
 
     /* This ACL is longer than the kernel reads. */
-    assert_ok(buffer_printf(&large, "u::rwx "));
+    buffer_printf(&large, "u::rwx ");
     for (size_t i = 0; i < POSIX_ACL_BYTES_MAX / 8; i++) {
-        assert_ok(buffer_printf(&large, "u:%zu:r-- ", i));
+        buffer_printf(&large, "u:%zu:r-- ", i);
     }
-    assert_ok(buffer_printf(&large, "g::--- m::--- o::---"));
+    buffer_printf(&large, "g::--- m::--- o::---");
     assert_false(is_valid(acl_of((const char *)large.data)));
     buffer_done(&large);
 }

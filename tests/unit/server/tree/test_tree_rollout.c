@@ -82,12 +82,12 @@ static void print_report(struct buffer *out, const Wire__HostReport *report)
 {
     static const char *const states[] = {"applied", "refused", "waiting", "away", "pinned"};
 
-    assert_ok(buffer_append(out, report->host.data, report->host.len));
-    assert_ok(buffer_printf(
-        out, " %s%s%s", report->stuck == WIRE__STUCK__STUCK_LOST ? "lost" : states[report->state],
-        report->output_hidden ? " hidden" : "", report->output.len != 0 ? " " : ""));
-    assert_ok(buffer_append(out, report->output.data, report->output.len));
-    assert_ok(buffer_printf(out, ";"));
+    buffer_append(out, report->host.data, report->host.len);
+    buffer_printf(out, " %s%s%s",
+                  report->stuck == WIRE__STUCK__STUCK_LOST ? "lost" : states[report->state],
+                  report->output_hidden ? " hidden" : "", report->output.len != 0 ? " " : "");
+    buffer_append(out, report->output.data, report->output.len);
+    buffer_printf(out, ";");
 }
 
 struct sums {
@@ -379,7 +379,7 @@ static void set_report_count(uint64_t count)
     uint8_t counter[16] = {0};
 
     put_be64(counter, count);
-    assert_ok(omap_put(tested->rows, "Ys", 2, counter, sizeof(counter)));
+    omap_put(tested->rows, "Ys", 2, counter, sizeof(counter));
 }
 
 static void add_absent_hosts(const char *prefix, size_t count)

@@ -247,7 +247,7 @@ static void upload_random_part(uint32_t part)
         model_len = len != 0 && offset + len > model_len ? offset + len : model_len;
     }
     ProtobufCBinaryData append = random_bytes(bytes[2], 1 + random_below(200000));
-    assert_ok(buffer_append(&appended, append.data, append.len));
+    buffer_append(&appended, append.data, append.len);
     assert_ok(upload_with(1, part, RANGES(&ranges[0], &ranges[1]), .append = append));
 }
 

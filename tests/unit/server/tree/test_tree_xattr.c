@@ -19,7 +19,7 @@ static struct buffer list;
 static void print_xattr(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
                         size_t value_len)
 {
-    assert_ok(buffer_printf(arg, "%.*s=%.*s;", (int)name_len, name, (int)value_len, value));
+    buffer_printf(arg, "%.*s=%.*s;", (int)name_len, name, (int)value_len, value);
 }
 
 /* Prints the attributes to `list`, and reads the holder into last_read.data. */

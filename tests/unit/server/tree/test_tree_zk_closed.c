@@ -47,8 +47,8 @@ static void expect_acl_for(const struct tree_identity *who, const char *path, co
     struct node_attr attr;
 
     assert_ok(tree_effective_acl(TREE, ADDRESS(BY_PATH(path)), who, &attr, &acl));
-    assert_ok(acl_print(acl.data, acl.len, &text));
-    assert_ok(buffer_append_u8(&text, 0));
+    acl_print(acl.data, acl.len, &text);
+    buffer_append_u8(&text, 0);
     assert_string_equal((const char *)text.data, wanted);
     buffer_done(&acl);
     buffer_done(&text);

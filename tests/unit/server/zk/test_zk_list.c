@@ -416,7 +416,7 @@ static void check_send(UNUSED void *context, struct client_conn *conn, const voi
 {
     size_t before = conn->bytes.len;
 
-    assert_int_equal(buffer_append(&conn->bytes, bytes, len), ERR_OK);
+    buffer_append(&conn->bytes, bytes, len);
     for (size_t at = 0; at + 4 <= conn->bytes.len; at += 4 + get_be32(conn->bytes.data + at)) {
         assert_true(at <= before || at == conn->bytes.len);
     }
