@@ -25,16 +25,11 @@
 
 /* Makes room for `needed` items in all, also where the pointer and its capacity are fields of another struct. */
 #define ARRAY_GROW(items, capacity, needed) \
-    ((items) = array_grow(items, &(capacity), needed, sizeof(typeof(*(items)))), array_ok())
+    ((void)((items) = array_grow(items, &(capacity), needed, sizeof(typeof(*(items))))))
 
 #define ARRAY_APPEND(array, ...)                                        \
     (ARRAY_GROW((array)->items, (array)->capacity, (array)->count + 1), \
-     (array)->items[(array)->count] = (__VA_ARGS__), (array)->count++, array_ok())
-
-static inline enum err array_ok(void)
-{
-    return ERR_OK;
-}
+     (array)->items[(array)->count] = (__VA_ARGS__), (void)(array)->count++)
 
 /* Frees the items. The array is then empty. */
 #define ARRAY_DONE(array) (free((array)->items), (void)(*(array) = (typeof(*(array))){0}))

@@ -27,14 +27,6 @@ bool buffer_has_room(const struct buffer *buffer, size_t len)
     return buffer->len <= max && len <= max - buffer->len;
 }
 
-static enum err fail(struct buffer *buffer, enum err err)
-{
-    if (buffer->err == ERR_OK) {
-        buffer->err = err;
-    }
-    return err;
-}
-
 /* Doubles the capacity, so that n appends cost O(n). */
 static size_t capacity_for(const struct buffer *buffer, size_t needed)
 {
@@ -85,61 +77,60 @@ void buffer_clear(struct buffer *buffer)
     buffer->err = ERR_OK;
 }
 
-enum err buffer_append(struct buffer *buffer, const void *bytes, size_t len)
+void buffer_append(struct buffer *buffer, const void *bytes, size_t len)
 {
     if (len == 0) {
-        return ERR_OK; /* `bytes` can be NULL here, and memcpy does not allow NULL */
+        return; /* `bytes` can be NULL here, and memcpy does not allow NULL */
     }
     if (!buffer_has_room(buffer, len)) {
-        return fail(buffer, ERR_TOO_BIG);
+        buffer->err = ERR_TOO_BIG;
+        return;
     }
     grow(buffer, buffer->len + len);
     memcpy(buffer->data + buffer->len, bytes, len);
     buffer->len += len;
-    return ERR_OK;
 }
 
-enum err buffer_append_u8(struct buffer *buffer, uint8_t value)
+void buffer_append_u8(struct buffer *buffer, uint8_t value)
 {
-    return buffer_append(buffer, &value, sizeof(value));
+    buffer_append(buffer, &value, sizeof(value));
 }
 
-enum err buffer_append_be16(struct buffer *buffer, uint16_t value)
+void buffer_append_be16(struct buffer *buffer, uint16_t value)
 {
     uint8_t bytes[sizeof(value)];
 
     put_be16(bytes, value);
-    return buffer_append(buffer, bytes, sizeof(bytes));
+    buffer_append(buffer, bytes, sizeof(bytes));
 }
 
-enum err buffer_append_be32(struct buffer *buffer, uint32_t value)
+void buffer_append_be32(struct buffer *buffer, uint32_t value)
 {
     uint8_t bytes[sizeof(value)];
 
     put_be32(bytes, value);
-    return buffer_append(buffer, bytes, sizeof(bytes));
+    buffer_append(buffer, bytes, sizeof(bytes));
 }
 
-enum err buffer_append_be64(struct buffer *buffer, uint64_t value)
+void buffer_append_be64(struct buffer *buffer, uint64_t value)
 {
     uint8_t bytes[sizeof(value)];
 
     put_be64(bytes, value);
-    return buffer_append(buffer, bytes, sizeof(bytes));
+    buffer_append(buffer, bytes, sizeof(bytes));
 }
 
-enum err buffer_printf(struct buffer *buffer, const char *format, ...)
+void buffer_printf(struct buffer *buffer, const char *format, ...)
 {
     va_list arguments;
 
     va_start(arguments, format);
     int len = vsnprintf(NULL, 0, format, arguments);
     va_end(arguments);
-    if (len < 0) {
-        return fail(buffer, ERR_INVALID);
-    }
+    CHECK(len >= 0);
     if (!buffer_has_room(buffer, (size_t)len)) {
-        return fail(buffer, ERR_TOO_BIG);
+        buffer->err = ERR_TOO_BIG;
+        return;
     }
     /* the NUL does not count against the maximum */
     grow(buffer, buffer->len + (size_t)len + 1);
@@ -149,7 +140,6 @@ enum err buffer_printf(struct buffer *buffer, const char *format, ...)
     va_end(arguments);
     CHECK(len >= 0 && (size_t)len < buffer->capacity - buffer->len);
     buffer->len += (size_t)len;
-    return ERR_OK;
 }
 
 uint8_t *buffer_reserve(struct buffer *buffer, size_t len)
@@ -158,7 +148,7 @@ uint8_t *buffer_reserve(struct buffer *buffer, size_t len)
     size_t room = len != 0 ? len : 1;
 
     if (!buffer_has_room(buffer, len)) {
-        (void)fail(buffer, ERR_TOO_BIG);
+        buffer->err = ERR_TOO_BIG;
         return NULL;
     }
     grow(buffer, buffer->len + room);

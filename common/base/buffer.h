@@ -18,9 +18,9 @@ struct buffer {
     uint8_t *data; /* owned, NULL while capacity is 0 */
     size_t len;
     size_t capacity;
-    /* Maximum length, or 0 for none. An append beyond it fails with ERR_TOO_BIG and changes nothing. */
+    /* Maximum length, or 0 for none. An append beyond it appends nothing, and sets `err`. */
     size_t max;
-    /* The first error of an append since the buffer was cleared. After several appends it is enough to check this. */
+    /* ERR_TOO_BIG if an append has exceeded the maximum since the buffer was cleared. Always ERR_OK without a maximum. */
     enum err err;
 };
 
@@ -33,15 +33,14 @@ void buffer_done(struct buffer *buffer);
 /* Keeps the memory, drops the content. */
 void buffer_clear(struct buffer *buffer);
 
-/* These functions append to the buffer. On ERR_TOO_BIG the content is unchanged. */
-enum err buffer_append(struct buffer *buffer, const void *bytes, size_t len);
-enum err buffer_append_u8(struct buffer *buffer, uint8_t value);
-enum err buffer_append_be16(struct buffer *buffer, uint16_t value);
-enum err buffer_append_be32(struct buffer *buffer, uint32_t value);
-enum err buffer_append_be64(struct buffer *buffer, uint64_t value);
+void buffer_append(struct buffer *buffer, const void *bytes, size_t len);
+void buffer_append_u8(struct buffer *buffer, uint8_t value);
+void buffer_append_be16(struct buffer *buffer, uint16_t value);
+void buffer_append_be32(struct buffer *buffer, uint32_t value);
+void buffer_append_be64(struct buffer *buffer, uint64_t value);
 
 /* Appends formatted text. data is NUL-terminated afterwards, but len does not count the NUL. */
-enum err buffer_printf(struct buffer *buffer, const char *format, ...)
+void buffer_printf(struct buffer *buffer, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* Reserves `len` more bytes after buffer->len and returns their address. Returns NULL only if the

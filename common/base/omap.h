@@ -72,8 +72,8 @@ static inline void omap_free_variable(struct omap *const *map)
 }
 
 /* Copies the key and the value. A NULL value stores a tombstone. */
-enum err omap_put(struct omap *map, const void *key, size_t key_len, const void *value,
-                  size_t value_len);
+void omap_put(struct omap *map, const void *key, size_t key_len, const void *value,
+              size_t value_len);
 
 /* Moves all entries of `from` into the map, including tombstones. A moved entry replaces an existing entry with the
  * same key. Nothing is copied, and nothing can fail. */

@@ -25,7 +25,7 @@ static bool needs_escape(uint32_t point)
     return is_control || point == '\\' || changes_direction(point);
 }
 
-enum err text_escape(struct buffer *out, const void *bytes, size_t len, bool blanks_too)
+void text_escape(struct buffer *out, const void *bytes, size_t len, bool blanks_too)
 {
     const uint8_t *at = bytes;
 
@@ -41,7 +41,6 @@ enum err text_escape(struct buffer *out, const void *bytes, size_t len, bool bla
         at += step;
         len -= step;
     }
-    return out->err;
 }
 
 #define NO_DIGIT 16u

@@ -12,12 +12,11 @@
 #include "common/base/err.h"
 
 /* Appends the bytes to `out`. Escapes invalid UTF-8, control characters, characters that change the direction of
- * text, and backslashes as \xNN. If `blanks_too` is set, blanks are escaped too, so that the text is one word.
- * Can fail with ERR_MEMORY. */
-enum err text_escape(struct buffer *out, const void *bytes, size_t len, bool blanks_too);
+ * text, and backslashes as \xNN. If `blanks_too` is set, blanks are escaped too, so that the text is one word. */
+void text_escape(struct buffer *out, const void *bytes, size_t len, bool blanks_too);
 
 /* Appends the text to `out`, and decodes the escapes \xNN, \n and \\. Fails with ERR_INVALID at any other escape. The
- * preceding text has then been appended already. Can also fail with ERR_MEMORY or ERR_TOO_BIG. */
+ * preceding text has then been appended already. Can also fail with ERR_TOO_BIG. */
 enum err text_unescape(struct buffer *out, const char *text, size_t len);
 
 /* Copies as many bytes as fit into `out`, a string buffer of out_bytes bytes. Writes a question mark instead of a

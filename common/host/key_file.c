@@ -130,14 +130,12 @@ enum err key_file_parse(const char *origin, const struct buffer *bytes,
     return load(origin, bytes, name, secret, error);
 }
 
-enum err key_file_write(const char *name, const uint8_t secret[KEY_SECRET_BYTES],
-                        struct buffer *out)
+void key_file_write(const char *name, const uint8_t secret[KEY_SECRET_BYTES], struct buffer *out)
 {
     char text[SECRET_TEXT_BYTES + 1];
 
     (void)EVP_EncodeBlock((uint8_t *)text, secret, (int)KEY_SECRET_BYTES);
     buffer_printf(out, "# quorumfs key %s\nname = %s\nsecret = %s\n", name, name, text);
-    return out->err;
 }
 
 struct key_fingerprint key_file_fingerprint(const uint8_t secret[KEY_SECRET_BYTES])

@@ -27,13 +27,12 @@ enum err key_file_parse(const char *origin, const struct buffer *bytes,
                         char name[KEY_NAME_BYTES_MAX + 1], uint8_t secret[KEY_SECRET_BYTES],
                         struct buffer *error);
 
-/* Appends the text of a key file to `out`. Can fail with ERR_MEMORY. */
-enum err key_file_write(const char *name, const uint8_t secret[KEY_SECRET_BYTES],
-                        struct buffer *out);
+/* Appends the text of a key file to `out`. */
+void key_file_write(const char *name, const uint8_t secret[KEY_SECRET_BYTES], struct buffer *out);
 
 struct key_fingerprint {
     char text[17];
 };
 
-/* Returns hexadecimal digits that tell secrets apart, and that everybody may see. They are empty if memory runs out. */
+/* Returns hexadecimal digits that tell secrets apart, and that everybody may see. They are empty if OpenSSL fails. */
 struct key_fingerprint key_file_fingerprint(const uint8_t secret[KEY_SECRET_BYTES]);

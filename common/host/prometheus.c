@@ -6,24 +6,22 @@
 
 #include <inttypes.h>
 
-enum err prometheus_head(struct buffer *out, const char *name, const char *type, const char *help)
+void prometheus_head(struct buffer *out, const char *name, const char *type, const char *help)
 {
     buffer_printf(out, "# HELP quorumfs_%s %s\n# TYPE quorumfs_%s %s\n", name, help, name, type);
-    return out->err;
 }
 
-enum err prometheus_value(struct buffer *out, const char *name, const char *labels, uint64_t value)
+void prometheus_value(struct buffer *out, const char *name, const char *labels, uint64_t value)
 {
     if (labels[0] != '\0') {
         buffer_printf(out, "quorumfs_%s{%s} %" PRIu64 "\n", name, labels, value);
     } else {
         buffer_printf(out, "quorumfs_%s %" PRIu64 "\n", name, value);
     }
-    return out->err;
 }
 
-enum err prometheus_histogram(struct buffer *out, const char *name, const char *labels,
-                              const struct histogram *from)
+void prometheus_histogram(struct buffer *out, const char *name, const char *labels,
+                          const struct histogram *from)
 {
     const char *comma = labels[0] != '\0' ? "," : "";
     uint64_t count = 0;
@@ -39,5 +37,4 @@ enum err prometheus_histogram(struct buffer *out, const char *name, const char *
                   "\nquorumfs_%s_sum{%s} %g\nquorumfs_%s_count{%s} %" PRIu64 "\n",
                   name, labels, comma, count, name, labels, (double)from->total_us / 1e6, name,
                   labels, count);
-    return out->err;
 }

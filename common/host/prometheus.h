@@ -10,11 +10,10 @@
 #include "common/base/err.h"
 #include "common/host/histogram.h"
 
-/* Appends the HELP and TYPE lines of a metric. `type` is gauge, counter or histogram. All functions in this file can
- * fail with ERR_MEMORY. */
-enum err prometheus_head(struct buffer *out, const char *name, const char *type, const char *help);
+/* Appends the HELP and TYPE lines of a metric. `type` is gauge, counter or histogram. */
+void prometheus_head(struct buffer *out, const char *name, const char *type, const char *help);
 /* `labels` is empty, or NAME="VALUE",... */
-enum err prometheus_value(struct buffer *out, const char *name, const char *labels, uint64_t value);
+void prometheus_value(struct buffer *out, const char *name, const char *labels, uint64_t value);
 /* Appends a histogram, with its durations in seconds. */
-enum err prometheus_histogram(struct buffer *out, const char *name, const char *labels,
-                              const struct histogram *from);
+void prometheus_histogram(struct buffer *out, const char *name, const char *labels,
+                          const struct histogram *from);

@@ -91,8 +91,8 @@ struct stream_events {
     void (*closed)(void *arg);
 };
 
-/* Can fail with ERR_MEMORY. The hub must outlive its streams. */
-enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop);
+/* The hub must outlive its streams. */
+void stream_hub_init(struct stream_hub *hub, uv_loop_t *loop);
 void stream_hub_done(struct stream_hub *hub);
 
 /* Serves the postponed input. Input is postponed if its stream is paused or an iteration runs out of time. */
@@ -104,8 +104,7 @@ bool stream_hub_allows_bulk(const struct stream_hub *hub);
 /* Writes the output queued since the last call. Returns true if the event loop must run again without waiting. */
 bool stream_hub_flush(struct stream_hub *hub);
 
-/* Takes ownership of the descriptor of a TCP or unix connection. If there is no memory, closes the descriptor and
- * returns NULL. */
+/* Takes ownership of the descriptor of a TCP or unix connection. */
 struct stream *stream_accept(struct stream_hub *hub, int fd, const struct stream_events *events,
                              void *arg);
 
@@ -115,8 +114,8 @@ struct stream_target {
     const struct tls_psk *key; /* NULL: not encrypted */
 };
 
-/* Starts connecting to the target. Copies `to` and everything that `to` points to. Returns NULL if there is no memory.
- * Every other failure is reported later through the `broken` callback. Each call takes the next address of a host name. */
+/* Starts connecting to the target. Copies `to` and everything that `to` points to.
+ * Every failure is reported later through the `broken` callback. Each call takes the next address of a host name. */
 struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *to,
                            const struct stream_events *events, void *arg);
 

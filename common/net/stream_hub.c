@@ -125,7 +125,7 @@ void stream_set_input(struct stream *stream, enum stream_input input)
 
 /* ---- the hub ---- */
 
-enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop)
+void stream_hub_init(struct stream_hub *hub, uv_loop_t *loop)
 {
     *hub = (struct stream_hub){.loop = loop,
                                .read_bytes = xmalloc(STREAM_READ_BYTES),
@@ -135,7 +135,6 @@ enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop)
     for (size_t rank = 0; rank < STREAM_RANKS; rank++) {
         TAILQ_INIT(&hub->waiting[rank]);
     }
-    return ERR_OK;
 }
 
 void stream_hub_done(struct stream_hub *hub)

@@ -299,7 +299,7 @@ static void print_line(const struct acl_line *line, struct buffer *out)
     }
 }
 
-enum err acl_print(const uint8_t *list, size_t len, struct buffer *out)
+void acl_print(const uint8_t *list, size_t len, struct buffer *out)
 {
     struct acl_line line;
     size_t at = 0;
@@ -313,5 +313,4 @@ enum err acl_print(const uint8_t *list, size_t len, struct buffer *out)
             buffer_append_u8(out, ',');
         }
     }
-    return out->err;
 }

@@ -48,7 +48,7 @@ extern const struct acl_line acl_open;
 /* Reads the line at *at and advances *at. False at the end, or if the bytes are malformed. */
 bool acl_next(const uint8_t *list, size_t len, size_t *at, struct acl_line *out);
 
-/* Appends a line to the list. On ERR_MEMORY or ERR_TOO_BIG the list is unchanged. */
+/* Appends a line to the list. On ERR_TOO_BIG the list is unchanged. */
 enum err acl_append(struct buffer *list, const struct acl_line *line);
 
 /* True if these bytes are a valid list. */
@@ -74,9 +74,8 @@ bool acl_is_allowed(const struct acl_line *line);
 bool acl_is_in_network(const struct acl_line *client, const struct acl_line *line);
 
 /* Parses the text of an ACL, and replaces the content of *out with the result. The ACL must have 1 to ACL_LINES_MAX
- * lines, and at most ACL_BYTES_MAX bytes. Every line must pass acl_is_allowed. Otherwise fails with ERR_ACL_INVALID.
- * Can also fail with ERR_MEMORY. */
+ * lines, and at most ACL_BYTES_MAX bytes. Every line must pass acl_is_allowed. Otherwise fails with ERR_ACL_INVALID. */
 enum err acl_parse(const char *text, size_t len, struct buffer *out);
 
-/* Appends the text form of a list. An empty list prints as acl_open. Can fail with ERR_MEMORY. */
-enum err acl_print(const uint8_t *list, size_t len, struct buffer *out);
+/* Appends the text form of a list. An empty list prints as acl_open. */
+void acl_print(const uint8_t *list, size_t len, struct buffer *out);

@@ -297,8 +297,8 @@ static void finish(struct joining *joining)
     qsort(lines, count, sizeof *lines, compare_positions);
 }
 
-enum err log_lines_make(const struct log_change *changes, size_t count, bool joins,
-                        struct log_line **out, size_t *out_count)
+struct log_line *log_lines_make(const struct log_change *changes, size_t count, bool joins,
+                                size_t *out_count)
 {
     struct joining joining = {
         .lines = xcalloc(count + 1, sizeof(struct log_line)), .newest = omap_new(), .joins = joins};
@@ -311,7 +311,6 @@ enum err log_lines_make(const struct log_change *changes, size_t count, bool joi
     }
     finish(&joining);
     omap_free(joining.newest);
-    *out = joining.lines;
     *out_count = joining.count;
-    return ERR_OK;
+    return joining.lines;
 }

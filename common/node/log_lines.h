@@ -45,6 +45,6 @@ struct log_line {
 };
 
 /* Converts changes to lines. `changes` is ordered newest first, and the lines are ordered oldest first. If `joins` is
- * false, each change gets its own line. The caller frees *out. Fails with ERR_MEMORY. */
-enum err log_lines_make(const struct log_change *changes, size_t count, bool joins,
-                        struct log_line **out, size_t *out_count);
+ * false, each change gets its own line. The caller frees the result. */
+struct log_line *log_lines_make(const struct log_change *changes, size_t count, bool joins,
+                                size_t *out_count);

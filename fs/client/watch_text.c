@@ -43,7 +43,7 @@ static ProtobufCBinaryData path_inside(ProtobufCBinaryData path, const char *roo
     return path.len > len ? wire_bytes(path.data + len, path.len - len) : wire_bytes("/", 1);
 }
 
-enum err watch_text_change(const Wire__Change *change, const char *root, struct buffer *out)
+void watch_text_change(const Wire__Change *change, const char *root, struct buffer *out)
 {
     const char *event = watch_text_event(change);
     ProtobufCBinaryData path = path_inside(change->path, root);
@@ -51,7 +51,7 @@ enum err watch_text_change(const Wire__Change *change, const char *root, struct 
         change->to_path.len > 0 ? path_inside(change->to_path, root) : change->to_path;
 
     if (path.len == 0 && to.len == 0) {
-        return ERR_OK;
+        return;
     }
     if (change->to_path.len > 0 && (path.len == 0 || to.len == 0)) {
         /* One of the two paths lies outside `root`. So a rename appears as "created" or "removed". An exchange always
@@ -65,12 +65,10 @@ enum err watch_text_change(const Wire__Change *change, const char *root, struct 
     buffer_printf(out, " %u%s", change->version, to.len > 0 ? " " : "");
     text_escape(out, to.data, to.len, true /* blanks_too */);
     buffer_append(out, "\n", 1);
-    return out->err;
 }
 
-enum err watch_text_gap(uint64_t from, uint64_t to, struct buffer *out)
+void watch_text_gap(uint64_t from, uint64_t to, struct buffer *out)
 {
     buffer_printf(out, "%llu gap %llu-%llu\n", (unsigned long long)to, (unsigned long long)from,
                   (unsigned long long)to);
-    return out->err;
 }

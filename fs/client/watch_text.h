@@ -16,6 +16,6 @@ const char *watch_text_event(const Wire__Change *change);
 
 /* Appends the line for a change. The paths in the line are relative to the directory `root`, which appears as "/".
  * Changes outside `root` are omitted. A rename into `root` appears as "created". A rename out of `root` appears as
- * "removed". Fails with ERR_MEMORY. */
-enum err watch_text_change(const Wire__Change *change, const char *root, struct buffer *out);
-enum err watch_text_gap(uint64_t from, uint64_t to, struct buffer *out);
+ * "removed". */
+void watch_text_change(const Wire__Change *change, const char *root, struct buffer *out);
+void watch_text_gap(uint64_t from, uint64_t to, struct buffer *out);

@@ -115,12 +115,9 @@ enum err public_log_read(struct tree *tree, const struct buffer *path, struct pu
     struct log_change changes[PUBLIC_LOG_CHANGES_MAX];
     struct tree_history history;
     size_t dir_len = 0;
-    enum err err = tree_history_find(
-        tree, (struct node_name){.len = path->len, .bytes = path->data}, &who, &history, &dir_len);
 
-    if (err != ERR_OK) {
-        return err;
-    }
+    TRY(tree_history_find(tree, (struct node_name){.len = path->len, .bytes = path->data}, &who,
+                          &history, &dir_len));
     const struct node_name below = path_below(path, dir_len);
     out->tree = tree;
     out->dir = (struct node_name){.len = dir_len, .bytes = path->data};
@@ -128,12 +125,12 @@ enum err public_log_read(struct tree *tree, const struct buffer *path, struct pu
         out->is_complete = tree_history_log(tree, &history, below, &cursor, add_change, out);
     }
     order_newest_first(out, (const char *)path->data, changes);
-    err = log_lines_make(changes, out->count, /* joins */ true, &out->lines, &out->line_count);
-    if (err == ERR_OK && !out->is_complete && out->line_count > 1) {
+    out->lines = log_lines_make(changes, out->count, /* joins */ true, &out->line_count);
+    if (!out->is_complete && out->line_count > 1) {
         /* The oldest line might lack the first steps of its save. */
         memmove(out->lines, out->lines + 1, --out->line_count * sizeof *out->lines);
     }
-    return err;
+    return ERR_OK;
 }
 
 void public_log_done(struct public_log *log)

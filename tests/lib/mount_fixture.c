@@ -22,8 +22,7 @@
 #define PAGE_ENTRIES    5u
 
 /* Appends to a text if the condition holds. */
-#define NOTE_IF(condition, text, ...) \
-    ((condition) ? (void)buffer_printf(text, __VA_ARGS__) : (void)0)
+#define NOTE_IF(condition, text, ...) ((condition) ? buffer_printf(text, __VA_ARGS__) : (void)0)
 
 struct mount_fixture env;
 struct inode *root;

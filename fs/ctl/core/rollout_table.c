@@ -26,20 +26,17 @@ static int compare_reports(const void *a, const void *b)
 }
 
 /* Lists the rows and reports of all pages, sorted. */
-static enum err collect(struct rollout_table *table)
+static void collect(struct rollout_table *table)
 {
-    size_t rows = 1;
-    size_t reports = 1;
+    size_t rows = 0;
+    size_t reports = 0;
 
     for (size_t i = 0; i < table->pages.count; i++) {
         rows += table->pages.items[i]->n_rollouts;
         reports += table->pages.items[i]->n_reports;
     }
-    table->rows = calloc(rows, sizeof(Wire__Rollout *));
-    table->reports = calloc(reports, sizeof(Wire__HostReport *));
-    if (table->rows == NULL || table->reports == NULL) {
-        return ERR_MEMORY;
-    }
+    table->rows = xcalloc(rows, sizeof(Wire__Rollout *));
+    table->reports = xcalloc(reports, sizeof(Wire__HostReport *));
     for (size_t i = 0; i < table->pages.count; i++) {
         const Wire__Answer *page = table->pages.items[i];
         for (size_t row = 0; row < page->n_rollouts; row++) {
@@ -51,7 +48,6 @@ static enum err collect(struct rollout_table *table)
     }
     qsort(table->rows, table->row_count, sizeof(Wire__Rollout *), compare_rows);
     qsort(table->reports, table->report_count, sizeof(Wire__HostReport *), compare_reports);
-    return ERR_OK;
 }
 
 /* Merges two rows of the same path by adding up their counts. Returns the row that holds the sums. */
@@ -102,14 +98,10 @@ static void merge(struct rollout_table *table)
     }
 }
 
-enum err rollout_table_merge(struct rollout_table *table)
+void rollout_table_merge(struct rollout_table *table)
 {
-    enum err err = collect(table);
-
-    if (err == ERR_OK) {
-        merge(table);
-    }
-    return err;
+    collect(table);
+    merge(table);
 }
 
 enum err rollout_table_read(struct ctl *ctl, Wire__RolloutRead *read, struct rollout_table *table)
@@ -120,17 +112,15 @@ enum err rollout_table_read(struct ctl *ctl, Wire__RolloutRead *read, struct rol
     read->after = 0;
     while (!is_end) {
         Wire__Answer *page = NULL;
-        enum err err = answers_fetch(&table->pages, ctl, REQUEST(ROLLOUT, rollout, read), &page);
-        if (err != ERR_OK) {
-            return err;
-        }
+        TRY(answers_fetch(&table->pages, ctl, REQUEST(ROLLOUT, rollout, read), &page));
         is_end = page->end;
         if (!is_end && page->next_cookie <= read->after) {
             return ERR_MALFORMED;
         }
         read->after = page->next_cookie;
     }
-    return rollout_table_merge(table);
+    rollout_table_merge(table);
+    return ERR_OK;
 }
 
 void rollout_table_done(struct rollout_table *table)

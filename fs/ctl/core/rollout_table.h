@@ -17,8 +17,8 @@ struct rollout_table {
     struct answers pages;       /* `rows` and `reports` point into these pages */
 };
 
-/* Fills in a table that has only its pages. Fails with ERR_MEMORY. */
-enum err rollout_table_merge(struct rollout_table *table);
+/* Fills in a table that has only its pages. */
+void rollout_table_merge(struct rollout_table *table);
 
 /* Reads all pages into `table`, replacing its content. Overwrites read->after. Fails with the errors of ctl_ask. */
 enum err rollout_table_read(struct ctl *ctl, Wire__RolloutRead *read, struct rollout_table *table);

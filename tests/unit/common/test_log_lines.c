@@ -58,11 +58,10 @@ static void expect(const char *scope, const char *wanted)
     for (size_t i = 0; i < count; i++) {
         changes[i] = (struct log_change){.logged = &logged[count - 1 - i], .scope = scope};
     }
-    assert_int_equal(log_lines_make(changes, count, /* joins */ false, &lines, &line_count),
-                     ERR_OK);
+    lines = log_lines_make(changes, count, /* joins */ false, &line_count);
     assert_int_equal(line_count, count);
     free(lines);
-    assert_int_equal(log_lines_make(changes, count, /* joins */ true, &lines, &line_count), ERR_OK);
+    lines = log_lines_make(changes, count, /* joins */ true, &line_count);
     for (const struct log_line *line = lines; line < lines + line_count; line++) {
         buffer_printf(&text, "%u %s %s%s%s;", (unsigned)line->last->zxid, kinds[line->kind],
                       (const char *)line->path.data, line->other.len != 0 ? " " : "",

@@ -121,7 +121,7 @@ static enum err read_lines(struct log *log, size_t wanted, bool joins)
         free(log->lines);
         log->lines = NULL;
         TRY(journal_read(journal, count < LOG_CHANGES_MAX ? count : LOG_CHANGES_MAX));
-        TRY(log_lines_make(journal->changes, journal->count, joins, &log->lines, &log->count));
+        log->lines = log_lines_make(journal->changes, journal->count, joins, &log->count);
         find_removals(log, joins && !journal->ctl->json);
         log->first = log->count > wanted ? log->count - wanted : 0;
     } while (!journal->is_complete && !has_enough(log) && journal->count < LOG_CHANGES_MAX);
