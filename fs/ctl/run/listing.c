@@ -7,6 +7,9 @@
  *   1. No round begins while the client knows of an outage.
  *   2. A create follows a barrier, which only a majority can answer, and then a look at the health.
  *   3. A create in flight is canceled when the service becomes unhealthy.
+ *
+ * A `run` that restarts during an outage cannot end its previous session. That session keeps the node until its timeout
+ * after the outage, and the node is then missing until the next probe.
  */
 #include "fs/ctl/run/listing.h"
 

@@ -4,6 +4,9 @@
  *
  * A replica that lags can show too few successes, but no false one. So only the answer "none" needs a barrier, and a short
  * outage raises no alarm for a job that has run.
+ *
+ * The end of the newest success is compared with this host's clock. One that lies more than the given time, or an hour,
+ * in the future is ignored. A missing record counts as one without a success.
  */
 #include "fs/ctl/run/once_check.h"
 

@@ -2,6 +2,10 @@
  *
  * Repeats the command of --health in the keeper's loop, and judges the service by the agent's rules. It never waits for a
  * probe, because the keeper must guard its lease meanwhile. Without --health, the functions do nothing.
+ *
+ * Only one probe runs at a time. Until the first one passes, the pause between two is at most a second. A probe that
+ * cannot be killed, as behind sudo or on a hung disk, counts as a failure every 3 s until it ends. After SIGINT or
+ * SIGTERM, `elect` runs no more probes, so a slow shutdown is not cut short.
  */
 #pragma once
 

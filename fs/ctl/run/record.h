@@ -5,7 +5,19 @@
  *     TICK                 TRY START                SECONDS RESULT   HOST
  *     2027-01-02T03:00:00Z   1 2027-01-02T03:00:01Z      42 ok       web1
  *
- * This is stored data, which hosts of different releases share (docs/using/script-locks.md, "Once on any host").
+ * This is stored data, which hosts of different releases share.
+ *
+ * It is ASCII text: a line of titles, and a line for each run in the order of the claims, with blanks between the
+ * columns.
+ *
+ *     TICK      its start, in UTC with a Z, or in local time without one
+ *     TRY       1 to RECORD_TRIES_MAX
+ *     START     when the run began or was claimed, in UTC by the ensemble's clock
+ *     SECONDS   whole seconds; 0 until the run has ended
+ *     RESULT    claimed, running, ok, exit-N, busy or lost (tick.h)
+ *     HOST      up to 64 bytes; ? stands for a blank or unprintable byte
+ *
+ * An empty file, a byte order mark, CRLF and blank lines are accepted.
  */
 #pragma once
 

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reads and changes the record of `quorumctl once` at ctl->path. Each wait ends after ctl->timeout_ms, which must not be 0.
+ *
+ * A missing directory is an error, because without its mount the path would name another place in the tree, and start a
+ * second record there. An ephemeral file, or one with other data, is refused and stays. In a bind mount of a
+ * subdirectory, a user's job needs --key.
  */
 #pragma once
 

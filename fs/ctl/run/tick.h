@@ -20,6 +20,11 @@
  *     running, lost      ok, exit-N   the caller that has run the job
  *     claimed, running   lost         a later holder of the lock
  *     claimed            (no line)    another try of the tick, together with its ok or busy
+ *
+ * The host whose clock is furthest ahead runs the job. If clocks differ by more runs than the record holds, a tick runs
+ * twice. When summer time begins, a tick in local time is shorter, and a start that is delayed into the next tick takes
+ * it. A `busy` tick is not tried again, and each host that dies before it has the lock costs the next try one session
+ * timeout.
  */
 #pragma once
 

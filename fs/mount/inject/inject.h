@@ -18,6 +18,10 @@
  * lookup count is above zero.
  *
  * Event loop thread only. On a mount without injection the functions do nothing.
+ *
+ * Some events differ from those of a local disk. A running executable gets no CLOSE_WRITE. A plain node that changes
+ * its face gets the events of a removal and a creation. If a program writes to a file that another host has renamed
+ * since its open, the write is reported twice, perhaps once under the old name.
  */
 #pragma once
 

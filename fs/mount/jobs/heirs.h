@@ -9,6 +9,10 @@
  * has started after the family opened it, has lost its parent, and neither is nor descends from a living opener of that file.
  * The last condition spares a second `flock L` that waits. Since none of this is a proof, an heir must also have the locker's user,
  * unless that is root.
+ *
+ * So an early orphan (job_search.h) is missed if it is in no session that the family has created, and has closed the
+ * descriptor or has another user. And a stranger is taken for an heir if it has started after the family's open, and
+ * has the file open through a process or thread that has exited.
  */
 #pragma once
 

@@ -15,6 +15,14 @@
  *   its leader or its last process.
  *
  * A worker stays one until it ends or turns out to be a daemon.
+ *
+ * An "early orphan" has lost its parent within 0.6 s after its start, plus any stall of the supervisor. The search
+ * misses one in another session. It also misses one that appears while the job goes on, if the job does not lead its
+ * session; and any if the job shares its session with process 1 of a container.
+ *
+ * It takes too much if a server forks twice to detach, and its first child lives for more than 0.1 s or is held up in
+ * execve(2). So it does if another job of the same session leaves an orphan within a second of the end of this job's
+ * leader.
  */
 #pragma once
 

@@ -2,6 +2,11 @@
  *
  * Replaces the serving process with the installed program, as soon as nothing would be lost and that program has passed
  * its trial (trial.h). Event loop thread only.
+ *
+ * The reload waits for a moment without unpublished data, calls in progress, locks, ephemeral nodes, old versions,
+ * undelivered events, and open files in `.quorumfs`. Beside a writer that never pauses for 0.1 s, it can wait until the
+ * close. The mount keeps its session timeout, even if the new program has another default, because a running `quorumctl
+ * lock` may rely on it.
  */
 #pragma once
 

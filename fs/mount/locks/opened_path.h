@@ -8,6 +8,9 @@
  *
  * An event with a later date than the open does the work of that barrier, because events come in the order of their
  * dates. So a move just after an open does not count against it.
+ *
+ * If the host's clock is 2 s off, the mount can miss the move, and grant the lock. A shared lock on a file that is not
+ * empty is granted without this check, so SQLite's readers work while another host replaces the database.
  */
 #pragma once
 

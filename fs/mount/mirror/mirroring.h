@@ -10,6 +10,11 @@
  * (mirroring.c).
  *
  * All functions accept a mount without a mirror.
+ *
+ * The open of an empty file still asks the leader, because it may be a lock file. As an outage begins, that takes up to
+ * a second. While its path has no directory, a mirror keeps the last state, read-only. It also follows a replica
+ * without a leader, unless that is older than the copy. A restart after a crash shows the saved copy too, unless
+ * programs have seen a newer state.
  */
 #pragma once
 

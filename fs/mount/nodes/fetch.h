@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Fetches the data of files from the replica, in chunks. One fetch serves all who wait for an inode's content.
+ *
+ * If another host replaces the file during the fetch of an open(2), a reader usually gets the version that it began to
+ * fetch. Otherwise the open starts over, and gives EBUSY after 200 changes. It always starts over if it is for writing
+ * or for execve(2), on a user's mount, and with a --no-root key.
  */
 #pragma once
 

@@ -8,6 +8,9 @@
  *
  * A loss belongs to one content of the file. So it ends when any host changes the data or removes the file, but not with
  * a chmod or a new name. The records are in the handover memory, and outlast a reload or crash.
+ *
+ * The table holds about 4,000 files. A rename also fails after a refused write(2), or after an open with O_TRUNC that
+ * an outage has refused. By then `mv -b` has already moved its target to the backup's name.
  */
 #pragma once
 

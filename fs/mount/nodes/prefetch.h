@@ -12,6 +12,9 @@
  * below only record what is wanted. The requests follow in the next iteration of the loop, behind the program's own.
  *
  * `caller` is the program's identity, or NULL if the replica needs none (caller.h).
+ *
+ * With a --no-root key, the mount fetches no ACLs, and only what the user may read. With consistency=linearizable it
+ * fetches nothing.
  */
 #pragma once
 

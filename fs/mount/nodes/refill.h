@@ -3,6 +3,16 @@
  * Fetches again what a change has taken from the cache: the data of a file that was replaced or changed, its new name, and
  * the ACL of a file or directory. Otherwise an outage would make exactly those files unreadable that were edited last. A
  * mirror does not need this.
+ *
+ * Only a file or symlink that a program has opened is fetched again. The next read still needs a replica in these
+ * cases:
+ * - The changed file has more than 1 MiB and is not open, or more than 1,024 files have changed at once.
+ * - The path now leads to files that this host has never read, because a directory was replaced or a symlink was
+ *   switched.
+ * - The mount was disconnected while names in the file's directory changed, or it has been reloaded.
+ * - The kernel has forgotten the file, to free memory or because a directory above it was renamed.
+ * - The mount lacks an ACL: the owner was the only reader before, or the ACL is too large to be cached.
+ * - The host has a --no-root key.
  */
 #pragma once
 

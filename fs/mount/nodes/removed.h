@@ -6,6 +6,9 @@
  * The replica keeps the data of a removed file for REMOVED_NODES_KEEP_MS. Most removed files are not in use, and the
  * kernel forgets them along with their names. The data of files that are in use is copied into this process's memory,
  * and is lost when the process exits.
+ *
+ * Access gives ESTALE if the mount could not copy the file in time, or has crashed since. After a reload, only open
+ * files stay readable. This host's unpublished data of such a file is logged as lost, but its writer gets no error.
  */
 #pragma once
 

@@ -7,6 +7,10 @@
  * O_TRUNC would hit readers, or a reader would see a file that was just emptied. If the path ends in a bind mount, the
  * retry reaches the same kinode. The open then waits briefly for the other programs to close the file, and otherwise
  * behaves as on a local disk.
+ *
+ * A reader waits until half a second after the first write of a replacement, and then reads what is there. The writer's
+ * own process does not wait. An open through /proc/PID/fd, or from a pid namespace that the mount cannot see, is
+ * treated like one through a bind mount.
  */
 #include "fs/mount/ops/ops_open.h"
 

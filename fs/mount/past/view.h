@@ -8,6 +8,11 @@
  * `diff .quorumfs/at/8101/f f` needs two states of one node at once. So the view has its own nodes and nodeids
  * (view_node.h), and its own handlers. In that example the lookup of 8101 fixes the moment (view_moments.c), and the
  * lookup of f asks the replica for that path at that moment (view_past.c).
+ *
+ * A moment does not exist if it is in the future, or if the history has dropped it. Its open files then give ESTALE
+ * within a second. Changes and exclusive locks give EROFS. Permissions are those of that time, on the whole path from
+ * the root of the mount. Files lack set-user-ID, set-group-ID and capabilities. If a file was moved into a subdirectory
+ * that later got a setting of its own, the outer history does not show it at its old path either.
  */
 #pragma once
 

@@ -11,6 +11,10 @@
  *
  * The rename is protected however a part was published. The events differ from the usual ones only after a publish that the
  * writer has not asked for, or a copy by the replicas. Only RELEASE is surely the last close, so the "close report" that gives CLOSE_WRITE is a log entry of its own.
+ *
+ * The close of a new content that the program has only sized, or written through a mapping, also gives only MODIFY. No
+ * close report comes if the close has nothing to publish, the writer's session has ended since its last publish, and
+ * somebody else has written the file meanwhile.
  */
 #pragma once
 

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Builds the result of stat(2) from this host's view of a node.
+ *
+ * A write gets the time of its log entry. But if a program has set or seen the file's times before the publish, as by
+ * `cp -p` or fstat(2), the file keeps those times. A stat(2) that overlaps another thread's close or fsync does not
+ * have this effect.
  */
 #pragma once
 

@@ -11,6 +11,9 @@
  *                      forgotten +--- refused --+
  *
  * While the file is unnamed, nothing is published. While it is being named, the entry that creates it is in flight.
+ *
+ * An unnamed file cannot be locked (ENOLCK), and the umask applies to it even under a default ACL. The link gives it a
+ * new st_ino, and can be repeated after a failure. A link into a directory with a lifetime gives EXDEV.
  */
 #pragma once
 

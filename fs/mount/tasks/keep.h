@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Decides how the change of a task goes on in the next session (client_keep_call).
+ *
+ * These changes end with their session instead, and give EIO: one that may have been applied, if the replicas no longer
+ * keep the session's answers; a transaction of `.quorumfs/ctl` that creates an ephemeral node; and all that wait while
+ * the ensemble is restored from an older copy.
  */
 #pragma once
 

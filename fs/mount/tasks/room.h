@@ -5,6 +5,9 @@
  * The answer that an open(2) waits for says how much room the replicas' disks have, so `echo > f` needs no further
  * request. But in `compute > f`, that answer is old when the program prints, and the first write asks again. Later writes
  * rely on the room that the first one has found: a busy log can outlast an outage or a full disk (publish/fate.h).
+ *
+ * The first write gives ENOSPC even if the file would not grow. Replicas measure their disks once a second, so a write
+ * can pass for that long after other programs have filled them.
  */
 #pragma once
 

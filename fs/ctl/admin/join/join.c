@@ -5,6 +5,15 @@
  * Invariants:
  *   1. No file is replaced without --replace, and each appears whole. So a run that was cut short can be repeated.
  *   2. Only the key is written before the ensemble has accepted it. So a mistyped server can be corrected.
+ *
+ * A file with other settings or another key fails the command, but a mount file may have further options, except `ro`.
+ * A key that the ensemble refuses is deleted if this run has saved it, and --replace puts the previous one back. If a
+ * mount still runs with an earlier key, as on a clone, the command saves the new key, fails, and names the units to
+ * restart. It restarts nothing without --replace, because that stops jobs.
+ *
+ * host.conf gets `name` only with --name, because a clone of the host would get its original's values. An agent that
+ * ran on a replica's host before `join` gets the key at its next start, and then counts as a new host. Its old report
+ * stays until `quorumctl rollout forget`.
  */
 #include "fs/ctl/admin/join/join.h"
 
