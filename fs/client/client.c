@@ -141,7 +141,9 @@ static void client_iteration(struct client *client)
     calls_send(client);
     promises_send(client);
     watches_send(client);
-    if (stream_hub_flush(&client->hub) || ends_calls || client->calls.ending != NULL) {
+    /* The flush may make room for calls that have found the link full. */
+    if (stream_hub_flush(&client->hub) || calls_can_send(client) || ends_calls ||
+        client->calls.ending != NULL) {
         (void)uv_idle_start(&client->iteration.idle, on_idle);
     } else {
         (void)uv_idle_stop(&client->iteration.idle);

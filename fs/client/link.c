@@ -16,7 +16,8 @@
 #include "fs/client/client_internal.h"
 #include "fs/client/relay_socket.h"
 
-#define LINK_FULL_BYTES (4u * MIB) /* calls wait while more than this many bytes are unsent */
+/* Calls wait while this many bytes are unsent. The stream has a copy of them, and the socket's own buffer keeps the link busy. */
+#define LINK_FULL_BYTES (512u * KIB)
 
 /* Called when the stream is connected. If a key is used, client and server have already authenticated each other. */
 static void on_connected(void *arg)
