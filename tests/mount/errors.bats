@@ -175,6 +175,23 @@ for file in files:
 PYTHON
 }
 
+@test "ENOMEM: a write exceeds a limit of memory, and the mount goes on" {
+    mount_tree limited
+    python "${MOUNT_PIDS[limited]}" <<'PYTHON'
+import resource
+pid, mib = int(sys.argv[1]), 1 << 20
+used = int(open(f"/proc/{pid}/status").read().split("VmData:")[1].split()[0]) << 10
+# The limit has room for 64 MiB of data, but then not for the messages that carry it.
+resource.prlimit(pid, resource.RLIMIT_DATA, (used + 66 * mib, resource.RLIM_INFINITY))
+file = os.open(f"{T}/limited/f", O_WRONLY | O_CREAT)
+fails(ENOMEM, lambda: [os.write(file, bytes(mib)) for _ in range(60)])
+fails(ENOMEM, os.close, file)
+with open(f"{T}/limited/f", "wb") as smaller:
+    smaller.write(bytes(4 * mib))
+PYTHON
+    [ "$(grep -c event=mounted "$T/limited.log")" = 1 ]
+}
+
 @test "EXDEV: nothing can be renamed into or out of an ephemeral directory" {
     mkdir "$A/p" "$A/d"
     touch "$A/f"

@@ -11,8 +11,8 @@
 
 /* Below this size, two system calls would be a large part of a write's cost. */
 #define SMALL_BYTES (256u * KIB)
-/* An upload has up to 8 MiB in flight, in its calls and in two buffers of the connection. Each buffer may be half empty. */
-#define HEADROOM_BYTES (48u * MIB)
+/* The calls of an upload take up to 9 MiB, and the buffers of the connection up to 4. The rest is for holes in the heap. */
+#define HEADROOM_BYTES (24u * MIB)
 
 bool headroom_allows(size_t bytes)
 {
