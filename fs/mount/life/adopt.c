@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "common/base/logging.h"
+#include "fs/mount/base/caller.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/changes/changes.h"
 #include "fs/mount/files/handle.h"
@@ -154,6 +155,8 @@ static struct handle *open_file(struct mount *mount, struct handover_file *recor
     int flags = record->flags & ~(O_CREAT | O_EXCL | O_TRUNC);
     struct handle *handle = handle_open(mount, inode, flags, record->opener_tid);
     handle->record = record;
+    handle->caller = caller_load(mount, record);
+    handle->lacks_opener = handle->caller == NULL;
     handle_load_parts(mount, handle);
     inode->is_wanted = true;
     reader_adopt(mount, handle, kinode);
@@ -239,6 +242,7 @@ void adopt_files(struct mount *mount, bool has_crashed)
     struct handover *handover = mount->handover;
     size_t files = 0;
     size_t lost = 0;
+    bool has_openers = false;
     mount->has_taken_over = true;
     for (uint64_t i = 0; i < handover->head->file_count; i++) {
         struct handover_file *record = &handover->files[i];
@@ -246,6 +250,7 @@ void adopt_files(struct mount *mount, bool has_crashed)
             struct handle *handle = open_file(mount, record, has_crashed);
             record->handle_address = (uint64_t)(uintptr_t)handle;
             files++;
+            has_openers = has_openers || (handle != NULL && !handle->lacks_opener);
             lost += handle == NULL || handle->dead || handle_blocking_error(handle) != ERR_OK;
         } else if (record->nodeid != 0) {
             handover_file_free(handover, record); /* The file's OPEN had not been answered. */
@@ -263,5 +268,8 @@ void adopt_files(struct mount *mount, bool has_crashed)
     retries_adopt(mount);
     inherited_adopt(mount, has_crashed);
     handover_drop_saved(handover);
+    if (!has_openers) {
+        handover_drop_openers(handover); /* An older program saves contents in their place. */
+    }
     log_info("adopt", "files", "count=%zu lost=%zu", files, lost);
 }
