@@ -42,7 +42,6 @@ nav:
       - docs/using/election.md
       - docs/using/queues.md
       - docs/using/migration.md
-      - docs/using/editing-nodes.md
   - Operating:
       - docs/using/operations.md
       - docs/using/monitoring.md
@@ -61,7 +60,6 @@ nav:
       - docs/reference/agent.md
       - docs/reference/access.md
       - docs/reference/zookeeper.md
-      - docs/reference/import.md
       - docs/reference/replicas.md
       - docs/reference/monitoring.md
       - docs/reference/audit.md

@@ -10,7 +10,11 @@
  * that never had more than one member publishes nothing, like a standalone ZooKeeper.
  *
  * Curator replaces its connect string by the client addresses in the text, and so loses its chroot and its proxy. So the
- * text names them only on request. The tree keeps them apart from the text, because mounts need them.
+ * text names them only on request. The tree keeps them apart from the text, because mounts need them. They leave the text only
+ * when the leader has heard from all members that none asks for them.
+ *
+ * A client address is empty if its replica has none or has never run. A loopback address appears only while no replica has
+ * another kind. The version is the zxid of the change, in hexadecimal.
  *
  * Event loop thread only.
  */

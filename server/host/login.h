@@ -2,6 +2,8 @@
  *
  * SASL authentication of ZooKeeper clients: DIGEST-MD5 with a file of names and passwords, and GSSAPI (Kerberos)
  * with a keytab. Event loop thread only.
+ *
+ * Messages about the file of passwords name only the number of a line.
  */
 #pragma once
 

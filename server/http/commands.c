@@ -2,6 +2,8 @@
  *
  * The read-only commands of ZooKeeper 3.8's AdminServer, with the same names and keys, so that existing dashboards
  * and scripts work. Most convert the output of a four-letter word to JSON.
+ *
+ * While srvr says that the replica does not serve, so does the `error` of each command except environment and voting_view.
  */
 #include <ctype.h>
 #include <inttypes.h>

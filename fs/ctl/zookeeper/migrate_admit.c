@@ -10,6 +10,17 @@
  *
  * The state is in the tree, and not tied to a session, because it must outlast a killed import. An ensemble that has
  * other nodes stays open, because their applications need new sessions.
+ *
+ * The new zxids begin at the next multiple of 2^32 above the source's. For --files, the source's zxid is the highest of the
+ * log, the files currentEpoch and acceptedEpoch, and --zxid.
+ *
+ * A tree with only /zookeeper counts as empty. The first pass opens the ensemble even if it has skipped nodes. After a
+ * failure, an import into the same target, or into a directory above it, opens it.
+ *
+ * A closed ensemble disconnects a ZooKeeper client that asks for a new session, also a read-only one, or resumes one that
+ * does not exist. srvr and /commands say that it does not serve. Existing sessions, mounts, quorumctl and /health are not
+ * affected. `quorumctl status` has the row `import` (closed_for_import and import_target in JSON), and keeps its exit
+ * status.
  */
 #include <inttypes.h>
 

@@ -2,6 +2,13 @@
  *
  * The files of a ZooKeeper server as the source of an import, and a new snapshot as the target of an export. Every
  * operation completes at once.
+ *
+ * Files may lack changes, and need --stale, if they have no log, if the log ends in an incomplete entry before a change of
+ * the leader, or if an epoch file is unusable. An import lists the nodes that got an ACL while the snapshot was being
+ * written; only the superuser can use these.
+ *
+ * An export keeps containers and times to live, and makes a node of each hard link. A sequence number above 2147483647
+ * becomes that number, where ZooKeeper's own counter stops, and the summary names the node.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What an import or export does before its first node: the checks, and the directories above the target.
+ *
+ * An import is refused if its target is not empty and --merge is missing, or if it cannot read the top node of its source.
+ * It then changes nothing, not even the zxid.
+ *
+ * On a closed ensemble, --merge first looks up each node of the target at the source. It is refused if the source has
+ * deleted a node that an earlier import copied. Nodes of mounts and quorumctl do not count, and stay, unless they have a
+ * ZooKeeper ACL.
  */
 #include <string.h>
 

@@ -6,6 +6,14 @@
  * A repeated import first ends those of the earlier attempt, because ZooKeeper may have run in between.
  *
  * ZooKeeper computes each password from the id. So only the sessions that came from there can go back.
+ *
+ * Any myid works, and new sessions skip the imported ids. If a session of the ensemble already has one of them, all sessions
+ * end. Above the limit of sessions, the import and its dry run fail before any change. After --give-up or a skipped node,
+ * the sessions end before the ensemble opens. An import that keeps no sessions ends those of an earlier move if no member
+ * has a client port, because their clients may have gone back to ZooKeeper.
+ *
+ * An export of / to files takes the imported sessions back if no member has a client port, and then keeps the zxids of all
+ * nodes. The parents of the other sessions' nodes get a new pzxid.
  */
 #include <stdlib.h>
 

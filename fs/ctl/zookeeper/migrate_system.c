@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The nodes that belong to an ensemble itself. They are not copied, except for quotas, which get passes of their own.
+ *
+ * Only an import of the whole tree copies the quotas, and it keeps existing ones unless --merge is given. ClickHouse
+ * Keeper's api_version, feature_flags and availability_zone in /keeper are system nodes too.
  */
 #include <string.h>
 

@@ -6,6 +6,14 @@
  * output and appends the request to the queue `answered`. The event loop reads that queue. Only the event loop uses the
  * remaining state.
  *
+ * An import stops if its next session at the source belongs to the target, or if both ZooKeeper and quorumfs have answered
+ * srvr at the source's addresses. A source that is the target ensemble from the start is accepted only with another path.
+ * Another ensemble of quorumfs works as a source.
+ *
+ * In an export, times to live need ZooKeeper's extended types. A sequence number is raised by creating and removing
+ * children, which triggers watches. While the export fills a directory that it could not write, that ACL also names the
+ * digest user quorumctl-export with a random password. A later --merge into such nodes needs the superuser.
+ *
  * Invariants:
  *   1. A request enters the list `sent` when the library gets it, and stays there until the loop has taken the answer.
  *      All other requests wait in the list `lost` to be sent.

@@ -6,6 +6,18 @@
  *     closed  --ZxidOp.move-->  pending  --ZxidOp.admits-->  open and whole
  *                                  \------ZxidOp.opens---->  open, and the sessions can only expire
  *
+ * ZooKeeper clients see a node's czxid, mzxid and pzxid of the source until that changes, and then a higher one. So a
+ * restored watch reports what its client has missed. That takes 32 bytes for each node. A parent whose children were not all
+ * copied gets a new pzxid. Mounts and quorumctl show the ensemble's own zxids.
+ *
+ * An imported session does not age while the ensemble is closed, or while no member that the leader reaches has a client
+ * port. Then its full timeout begins, cut to ten minutes. A returning client gets a timeout within the replica's limits.
+ * `quorumd --restore` ends the session like any other.
+ *
+ * A client that has seen a later zxid than the files have is told that its session has expired. The start of the epoch in
+ * currentEpoch, or of an earlier one, does not count as later. A client above the replica's own zxid is refused without an
+ * answer. Until a client has resumed its session, a read-only connection shows it the zxid that it came with.
+ *
  * Invariants:
  *   1. tree->move equals the row MOVE_KEY, and tree->has_move says whether that exists.
  *   2. Only the importer adds sessions, their nodes and zxids. So an import that another one has replaced cannot call

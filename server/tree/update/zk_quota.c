@@ -13,6 +13,9 @@
  * As in ZooKeeper, if quotas are nested, a change is charged only to the deepest one. However, the initial count of a
  * new zookeeper_stats covers the whole subtree, including the parts under deeper quotas.
  *
+ * A path with more than 100,000 nodes cannot get a zookeeper_stats, because one entry would have to count them all. For the
+ * same reason, a directory with children cannot be renamed across a quota.
+ *
  * Invariant: while tree->zk_quota.is_known is set, tree->zk_quota.root is the ino of /zookeeper/quota if that node has
  * children, and 0 otherwise.
  */
