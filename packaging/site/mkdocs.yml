@@ -49,7 +49,6 @@ nav:
       - docs/using/upgrading.md
       - docs/using/security.md
       - docs/using/audit.md
-      - docs/using/sites.md
       - docs/using/disasters.md
       - docs/using/troubleshooting.md
   - Reference:
@@ -60,7 +59,6 @@ nav:
       - docs/reference/agent.md
       - docs/reference/access.md
       - docs/reference/zookeeper.md
-      - docs/reference/replicas.md
       - docs/reference/monitoring.md
       - docs/reference/audit.md
       - docs/reference/log-events.md

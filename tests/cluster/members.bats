@@ -243,7 +243,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     holds /conf v1 2
 }
 
-# Prints the commands of "Members by hand" in replicas.md, for the new replica of this test.
+# Prints the commands of "Members by hand" in operations.md, for the new replica of this test.
 manual_steps()
 {
     { block_text member-remove && block_text member-start && block_text member-add; } |

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The loss of a site, by the commands of docs/using/sites.md and disasters.md.
+# The loss of a site, by the commands of docs/using/operations.md and disasters.md.
 # bats file_tags=large
 # shellcheck disable=SC2034 # the commands of the manual use PAGE
 

@@ -2,6 +2,9 @@
  *
  * Finds the host key of a member that leaves. The ensemble does not record which key belongs to a member, but `join` names
  * a key after its host. A key is removed only if that name fits, and no other host has used it. Any doubt gives a warning.
+ *
+ * The key of a member that is still connected, or whose host is online, stays valid. `members remove` on another host warns
+ * of such a key too. If no key fits the host's name, the warning lists the keys of offline hosts.
  */
 #include <netdb.h>
 #include <string.h>

@@ -2,6 +2,12 @@
  *
  * Reads the key and the settings that a new member inherits from this host's replica. Many settings, such as audit_path
  * and plain, apply only to a replica's own clients. A new replica without them would be a gap that nobody notices.
+ *
+ * The new member does not inherit the paths of data, socket and key, the addresses for clients and replicas, or
+ * cache_bytes_max. It inherits `http` only with a loopback address or one for all interfaces. It listens on all addresses,
+ * so it inherits `plain = everywhere` only from a member that does so too; otherwise the command warns. Files that the
+ * settings name are not copied. With zk_super_digest or zk_default_acl, its quorumd.conf gets the mode 600, because they can
+ * have the hash of a password.
  */
 #include <ctype.h>
 #include <errno.h>
