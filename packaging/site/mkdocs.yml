@@ -59,7 +59,6 @@ nav:
       - docs/reference/agent.md
       - docs/reference/access.md
       - docs/reference/zookeeper.md
-      - docs/reference/monitoring.md
       - docs/reference/audit.md
       - docs/reference/log-events.md
       - docs/reference/restores.md

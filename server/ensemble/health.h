@@ -2,6 +2,14 @@
  *
  * The health of the ensemble as this replica sees it (docs/using/monitoring.md, "Health"). The status page, quorumctl,
  * the metrics, /ready and the log all show the result of this one evaluation. Event loop thread only.
+ *
+ * The members exchange reports once a second. A member is unreachable without a connection, or after 3 s of silence. It has
+ * the risk `disk` if less than a tenth is free, taken as at least 32 MiB and at most 1 GiB, or if the tree is within a
+ * sixteenth of its room. `damaged` lasts for a day, and `differs` for 25 hours.
+ *
+ * A replica accepts no changes if there is no majority; if a member waits for changes that it has lost; if a majority has
+ * full or hanging disks, or very slow links; if the tree has no room; or if it is starting, behind, removed or has a
+ * different key.
  */
 #pragma once
 

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The Prometheus metrics of a replica, and of the members. packaging/monitoring has a dashboard and alerts.
+ *
+ * A snapshot counts through whichever replica it was saved, and all replicas remember its time. A restored ensemble begins
+ * without one.
  */
 #include <inttypes.h>
 #include <protobuf-c/protobuf-c.h>

@@ -2,6 +2,11 @@
  *
  * The status page at / and its script. Both are files of this directory, embedded unchanged in the program. The script
  * fetches /status and /tree.
+ *
+ * The page shows at most 500 rows of locks, 100 of them for one node, and nodes with waiters first. For a lock on a node
+ * that is not public, it shows no host, user or program. It has 8 lines of each history, from its last 1,024 changes, and
+ * 200,000 children of a directory. A note says where a list is cut short, and a sign where a size omits private or too many
+ * nodes. An address such as /#/config/app.conf opens that node.
  */
 #include "server/http/answer.h"
 
