@@ -61,7 +61,6 @@ nav:
       - docs/reference/zookeeper.md
       - docs/reference/audit.md
       - docs/reference/log-events.md
-      - docs/reference/restores.md
       - docs/reference/limits.md
       - docs/reference/systems.md
       - docs/glossary.md

@@ -3,6 +3,8 @@
  * The replica's side of `quorumctl snapshot save`: makes a checkpoint of the store, and sends its rows to the client as
  * a backup (backup.h). One save at a time. Event loop thread only; the backup is written on libuv's pool. SIGPIPE must
  * be ignored.
+ *
+ * A save is aborted if its client takes no data for ten minutes.
  */
 #pragma once
 

@@ -18,6 +18,13 @@
  *
  * A replica refuses to start with a damaged log, and recovery is also the way to repair such a log. Step 2 then ends at
  * the point of damage. It also ends before an entry that needs a damaged row of the store.
+ *
+ * The new indexes continue at the microseconds since 1970. If the clock is behind the data, the command logs clock_behind
+ * and skips 2^40 indexes; an earlier restore may then have given out higher ones. Inos continue at 3,900 for each second
+ * since 1970. A second restore can reuse inos if the clock is behind, or if the ensemble has created more than 3,900 nodes a
+ * second on average since the first. A file handle of a lost node may then lead to a new one. Without --take-over, running
+ * mounts refuse a survivor, because it may reuse node numbers. Until its recovery, an observer goes on naming its last
+ * leader.
  */
 #pragma once
 

@@ -2,6 +2,10 @@
  *
  * Implements `quorumd --restore FILE`, which loads the tree of a snapshot (backup.h) into an empty data directory. The
  * replica becomes the only member of a new ensemble. Works offline.
+ *
+ * The snapshot's sessions end after their timeouts, and lapsed ones at once. A snapshot of 0.3.0 or older does not name its
+ * ensemble, and so needs --take-over=ID. Of the hosts that have followed, only an agent with `state` still refuses the
+ * previous ensemble after a restart.
  */
 #pragma once
 

@@ -4,6 +4,9 @@
  * that the ensemble no longer has. Indexes and terms cannot reveal this, because both are reused after a restore. The
  * time of an entry does differ, however. So a client remembers the "mark" of the newest entry that it has seen. The
  * mark is a hash of the entry's index, term and time. The replica compares this mark with its own log.
+ *
+ * Such a client gets a new session, and continues with the older data. A call that was waiting can get EIO or ESTALE. A
+ * mount of a directory that the copy lacks logs root_lost; it is empty and refuses changes until its path exists again.
  */
 #include <xxhash.h>
 

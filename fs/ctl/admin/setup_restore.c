@@ -3,6 +3,10 @@
  * quorumctl setup --restore: a new host takes over from an ensemble that is lost (docs/using/disasters.md, "Restoring the
  * whole tree").
  *
+ * Before and after its wait, the command tries the port for replicas and port 2181 of each member in the snapshot. It then
+ * writes a new peer.key, and runs `quorumd --restore --take-over`. If the snapshot has keys, so will the host's nightly
+ * ones.
+ *
  * Invariants:
  *   1. Nothing is written before the wait has ended, so the operator can interrupt it and name other keys.
  *   2. quorumd.conf appears only after the data. With an empty directory, a boot would found an empty tree.

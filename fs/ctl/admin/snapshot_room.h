@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Keeps a snapshot that is saved on its replica's disk from taking the room that the replica needs.
+ *
+ * That room is the replica's headroom, one compaction, and a growth of the tree by a quarter. The data of a pipe is not
+ * checked.
  */
 #pragma once
 
