@@ -57,9 +57,7 @@ nav:
       - docs/reference/locks.md
       - docs/reference/deploys.md
       - docs/reference/agent.md
-      - docs/reference/access.md
       - docs/reference/zookeeper.md
-      - docs/reference/audit.md
       - docs/reference/log-events.md
       - docs/reference/limits.md
       - docs/reference/systems.md

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The audit log of commands (docs/reference/audit.md, "What is logged"). Only the replica that has admitted a command knows
+ * The audit log of commands (docs/using/audit.md, "What is logged"). Only the replica that has admitted a command knows
  * its client, so that replica writes the line, when it applies the command. Event loop thread only.
+ *
+ * A transaction or a step of `rm -r` has a line for each changed path, up to 1,000. The lines that are always logged have a
+ * limit of their own, which is the same.
  */
 #pragma once
 

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The lines of the audit log (docs/reference/audit.md, "The lines"): their format, and the limit on the rate of failures.
+ * The lines of the audit log (docs/using/audit.md, "The lines"): their format, and the limit on the rate of failures.
  * audit.h decides which changes get a line. Event loop thread only.
+ *
+ * Blanks, quotation marks, backslashes and unprintable bytes appear as \xNN. Up to 8 MiB of lines wait for a slow reader, of
+ * which the changes of audit_path get 6 MiB. journald drops what exceeds 10,000 lines in 30 s, or a few times that on a disk
+ * with much free space. The metrics refused_requests_total and refused_logins_total also count the refusals that get no
+ * line.
  */
 #pragma once
 

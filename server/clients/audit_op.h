@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Describes an operation for the audit log. It names only chosen fields, so that no data and no secret gets there.
+ *
+ * The digests of an ACL count as secrets. The steps of a deploy with --batch have the fields batch and batch_number, and the
+ * cause of a stop in `stopped`.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# What quorumctl shows to a user who cannot read the mount's key (docs/reference/access.md, "The relay"). SEEDS='n ...' tries
+# What quorumctl shows to a user who cannot read the mount's key (docs/using/security.md, "Users without the key"). SEEDS='n ...' tries
 # other random trees.
 
 load ../lib/mounts

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # commands for other shells
 #
-# Whose reports count in a deploy (docs/reference/access.md, "Deploys and reports").
+# Whose reports count in a deploy (docs/using/security.md, "Deploys and reports").
 
 load ../lib/deploy
 

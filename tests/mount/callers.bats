@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # inner shells expand these
 #
-# Who is calling, on the ways beside the kernel (docs/reference/access.md, "Callers of a mount"). SEED=n tries another
+# Who is calling, on the ways beside the kernel (docs/internals/replica.md, "Callers of a mount"). SEED=n tries another
 # random tree.
 
 load ../lib/mounts

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A "keyless" caller cannot read the key of its mount or host. Its commands that only look go through the mount's relay,
- * with the caller's own permissions (docs/reference/access.md, "The relay"). This module only chooses the way, and words
+ * with the caller's own permissions (docs/using/security.md, "Users without the key"). This module only chooses the way, and words
  * the errors; the mount is the guard.
  */
 #pragma once

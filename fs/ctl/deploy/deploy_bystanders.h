@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Names the bystanders that lack a deployed version (docs/reference/access.md, "Deploys and reports"). Any user can start
+ * Names the bystanders that lack a deployed version (docs/using/security.md, "Deploys and reports"). Any user can start
  * one, so they change neither the result nor the time for which the deploy holds its lock.
  */
 #pragma once
