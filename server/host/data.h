@@ -2,6 +2,12 @@
  *
  * Opens and closes the on-disk state of a replica as one unit: identity, log and store. Event loop thread only,
  * before consensus starts and after it ends. The offline commands use the helpers at the end.
+ *
+ * These files of the data directory do not always exist, or are only for display:
+ *   - store.dropped: the replica has no tree, because it has made room for a snapshot;
+ *   - store/damaged: from a failed checksum until the repair;
+ *   - lineage: during a recovery, so that --take-over still works after an interruption;
+ *   - hosts: the list of hosts.
  */
 #pragma once
 

@@ -3,6 +3,10 @@
  * Implements `quorumd --give-to USER`. Root might have created files for the replica. The command chowns these files to
  * the service's user. The systemd units run this command as root before each start and reload. May be called on any
  * thread.
+ *
+ * Keys and certificates count only in the directory of the configuration, and in its subdirectories if it is named quorumfs;
+ * others may belong to other services. A data directory that has only other files is left alone. A missing one other than
+ * /var/lib/quorumfs is an error, unless the user owns its parent.
  */
 #pragma once
 

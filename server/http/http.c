@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Runs libmicrohttpd on the replica's event loop, and routes requests to the handlers of answer.h.
+ *
+ * Concurrent requests for /status, /tree, /histories or /hosts can get 503, so that reads and writes do not wait
+ * (SLOW_PAGES_NS). The status page then asks again, and a script should too.
  */
 #include "server/http/http.h"
 

@@ -14,6 +14,8 @@
  * A killed host counts as online until its session ends, after 10 s. So a wait includes a host that died just before the
  * change, and a host that dies just after its report can count as applied. Each replica notifies at most 750 hosts a second,
  * so a large fleet shows waiting hosts for a moment after each change.
+ *
+ * A session has one report of 1.7 KB, and up to 2 KB for the names of its host's own values.
  */
 #pragma once
 
