@@ -227,8 +227,15 @@ int exchange_connect(const struct setup_host *host, uint32_t timeout_ms, const c
     }
     for (const struct addrinfo *at = found; at != NULL && fd < 0; at = at->ai_next) {
         fd = socket(at->ai_family, at->ai_socktype | SOCK_CLOEXEC, at->ai_protocol);
+        if (fd < 0) {
+            /* A failed connect to an earlier address tells more than a lack of IPv6. */
+            if (at == found) {
+                *out_error = strerror(errno);
+            }
+            continue;
+        }
         exchange_set_timeout(fd, timeout_ms);
-        if (fd >= 0 && connect(fd, at->ai_addr, at->ai_addrlen) != 0) {
+        if (connect(fd, at->ai_addr, at->ai_addrlen) != 0) {
             *out_error = strerror(errno == EINPROGRESS ? ETIMEDOUT : errno);
             (void)close(fd);
             fd = -1;
