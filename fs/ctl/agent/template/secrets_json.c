@@ -85,7 +85,7 @@ static enum err load(const struct conversion *conversion, const char *text, json
 static bool reads_as(const uint8_t *line, size_t len, const char *value)
 {
     AUTO(buffer_done) struct buffer error = {0};
-    AUTO(ini_done) struct ini ini;
+    AUTO(ini_done) struct ini ini = {.line = 0};
     struct ini_line found;
     bool is_parsed = ini_parse(line, len, &ini, &error) == ERR_OK;
 
@@ -203,7 +203,7 @@ static enum err put_all(struct conversion *conversion, json_t *top)
 bool secrets_are_json(const struct buffer *bytes)
 {
     AUTO(buffer_done) struct buffer error = {0};
-    AUTO(ini_done) struct ini decoded;
+    AUTO(ini_done) struct ini decoded = {.line = 0};
     json_auto_t *json = NULL;
     bool is_json = ini_parse(bytes->data, bytes->len, &decoded, &error) == ERR_OK;
 
@@ -218,7 +218,7 @@ enum err secrets_from_json(const char *name, const struct buffer *json, struct b
                            struct buffer *problem)
 {
     struct conversion conversion = {.name = name, .out = out, .problem = problem};
-    AUTO(ini_done) struct ini decoded;
+    AUTO(ini_done) struct ini decoded = {.line = 0};
     json_auto_t *top = NULL;
 
     TRY(ini_parse(json->data, json->len, &decoded, problem));
