@@ -30,6 +30,7 @@
 #include "server/store/database.h"
 #include "server/store/fetch.h"
 #include "server/store/key_cache.h"
+#include "server/store/miss_cache.h"
 #include "server/store/overlay.h"
 #include "server/store/reclaim.h"
 #include "server/store/row_cache.h"
@@ -54,6 +55,7 @@ struct store {
     struct overlay overlay;
     struct row_cache cache;
     struct key_cache keys;
+    struct miss_cache misses;
     struct database *database;   /* owned */
     struct store_thread *thread; /* owned */
     struct meter *meter;         /* owned */
@@ -90,6 +92,17 @@ static void note_cold_row(struct store *store)
     store->cold_ms = clock_monotonic_ms();
 }
 
+/* Caches the result of a read from RocksDB. `value` is NULL if it has found no row, which damage can also cause. */
+static void cache_result(struct store *store, const void *key, size_t key_len,
+                         const struct buffer *value)
+{
+    if (value != NULL) {
+        row_cache_put(&store->cache, key, key_len, value->data, value->len);
+    } else if (!store_is_damaged(store)) {
+        miss_cache_add(&store->misses, key, key_len);
+    }
+}
+
 /* Reads a row that is not in the overlay. */
 static bool row_get_below(struct store *store, const void *key, size_t key_len, struct buffer *out)
 {
@@ -101,15 +114,16 @@ static bool row_get_below(struct store *store, const void *key, size_t key_len, 
         store_copy_row(out, value, value_len);
         return true;
     }
+    if (miss_cache_has(&store->misses, key, key_len)) {
+        return false;
+    }
     uint64_t failed_before = database_failed_reads();
     if (!database_get_cached(store->database, key, key_len, out, &is_found)) {
         note_cold_row(store);
         is_found = database_get(store->database, key, key_len, out);
     }
     store->has_failed = store->has_failed || database_failed_reads() != failed_before;
-    if (is_found) {
-        row_cache_put(&store->cache, key, key_len, out->data, out->len);
-    }
+    cache_result(store, key, key_len, is_found ? out : NULL);
     return is_found;
 }
 
@@ -135,7 +149,8 @@ static bool is_row_cached(struct store *store, const void *key, size_t key_len)
     bool is_found = false;
 
     if (overlay_get(&store->overlay, key, key_len) != NULL ||
-        row_cache_get(&store->cache, key, key_len, &len) != NULL) {
+        row_cache_get(&store->cache, key, key_len, &len) != NULL ||
+        miss_cache_has(&store->misses, key, key_len)) {
         return true;
     }
     buffer_clear(&store->cached_row);
@@ -143,9 +158,7 @@ static bool is_row_cached(struct store *store, const void *key, size_t key_len)
         note_cold_row(store);
         return fetch_row(store->fetch, key, key_len, 0);
     }
-    if (is_found) {
-        row_cache_put(&store->cache, key, key_len, store->cached_row.data, store->cached_row.len);
-    }
+    cache_result(store, key, key_len, is_found ? &store->cached_row : NULL);
     return true;
 }
 
@@ -486,6 +499,7 @@ static bool take_back(struct store *store)
     }
     if (store->job_has_map && result.is_written) {
         store_thread_dispose(store->thread, overlay_take_frozen(&store->overlay));
+        miss_cache_clear(&store->misses);
         store->job_has_map = false;
     }
     return result.is_written;

@@ -38,7 +38,8 @@ struct history {
     uint64_t drops_reports;
 };
 
-#define KNOWN_VERSIONS 64u
+/* `restore --missing` reads a removed directory as of each entry that has removed some of its files. */
+#define KNOWN_VERSIONS 1024u
 #define KNOWN_VERSION_BYTES_MAX \
     768u /* for the key and the value; enough for the row of a directory */
 

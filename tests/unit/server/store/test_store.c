@@ -154,6 +154,18 @@ TEST_F(newer_layers_hide_the_rows_below)
     expect_layers();
 }
 
+TEST_F(a_row_that_was_missing_is_found_in_each_layer)
+{
+    assert_false(has("late"));
+    assert_false(has("late"));
+    store_fixture_put(&local, "late", "value");
+    assert_true(has("late"));
+    store_fixture_freeze(&local);
+    assert_true(has("late"));
+    store_fixture_drain(&local);
+    assert_true(has("late"));
+}
+
 TEST_F(the_rows_of_all_layers_survive_a_restart)
 {
     fill_layers();
