@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """growth.py [JOB...]: prints a line `JOB FIGURE DESCRIPTION` for these jobs, or for all. $T has one replica, and a mount."""
 import contextlib
+import ctypes
 import itertools
 import json
 import os
 import pathlib
 import shutil
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -15,6 +17,7 @@ T = pathlib.Path(os.environ['T'])
 CTL = ['quorumctl', '--timeout', '60', '--server', f'unix:{T}/1/sock']
 NUMBERS = itertools.count()
 PIECE_BYTES = 32768
+RESTORE_ROUNDS = 5
 
 
 def ctl(*command):
@@ -249,25 +252,46 @@ def earlier_version():
     return cost(7200) / cost(900)
 
 
-def restore_cost(files, *options):
-    """The replica's CPU time for bringing back a removed directory."""
+def process_cpu_s(variable):
+    """The CPU time of all threads of a process so far."""
+    clock = ctypes.c_int()
+    assert ctypes.CDLL(None).clock_getcpuclockid(int(os.environ[variable]), ctypes.byref(clock)) == 0
+    return time.clock_gettime(clock.value)
+
+
+def removable(files, copies):
+    """Returns so many histories, each with a directory `dir` of so many files."""
     top = folder(0, '')
     top.mkdir()
     folder(files, 'old').rename(top / 'dir')
-    path, zxid = with_history(top)
-    return cpu_s('REPLICA_PID', lambda: ctl('restore', *options, '--at', zxid, path), lambda: ctl('rm', '-r', f'{path}/dir'))
+    return [with_history(top) for _ in range(copies)]
+
+
+def restore_cost(histories, options):
+    """The replica's mean CPU time for bringing back a removed directory."""
+    ctl('rm', '-r', *(f'{path}/dir' for path, _ in histories))
+    before = process_cpu_s('REPLICA_PID')
+    for path, zxid in histories:
+        ctl('restore', *options, '--at', zxid, path)
+    return (process_cpu_s('REPLICA_PID') - before) / len(histories)
+
+
+def restore_ratio(*options):
+    """A read costs more in a store with more tables, and a flush is due after so many bytes. So both sizes take turns in
+    one store, and restore as many files in each turn."""
+    small, big = removable(1100, copies=10), removable(11000, copies=1)
+    rounds = [(restore_cost(small, options), restore_cost(big, options)) for _ in range(RESTORE_ROUNDS)]
+    return statistics.median(big_s / small_s for small_s, big_s in rounds)
 
 
 def restore_growth():
     """CPU time of restore --at for 11,000 removed files, in times that of 1,100"""
-    small = restore_cost(1100)
-    return restore_cost(11000) / small
+    return restore_ratio()
 
 
 def missing_growth():
     """the same with --missing"""
-    small = restore_cost(1100, '--missing')
-    return restore_cost(11000, '--missing') / small
+    return restore_ratio('--missing')
 
 
 def write_cost(order):
