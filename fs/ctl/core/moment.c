@@ -83,8 +83,8 @@ static void explain(const struct ctl *ctl, const char *argument, enum err err,
     }
 }
 
-static enum err ask_synced(struct ctl *ctl, const struct buffer *path, struct moment *moment,
-                           Wire__Answer **out)
+enum err moment_ask(struct ctl *ctl, const struct buffer *path, struct moment *moment,
+                    Wire__Answer **out)
 {
     enum err err = ask(ctl, path, moment, out);
 
@@ -108,14 +108,20 @@ static enum err ask_elsewhere(struct ctl *ctl, const struct resolve_options *opt
     buffer_done(path);
     *path = other;
     other = (struct buffer){0};
-    return ask_synced(ctl, path, moment, out);
+    return moment_ask(ctl, path, moment, out);
 }
 
 bool moment_find(struct ctl *ctl, struct buffer *path, const char *argument, struct moment *moment)
 {
     Wire__Answer *answer = NULL;
-    enum err err = ask_synced(ctl, path, moment, &answer);
+    enum err err = moment_ask(ctl, path, moment, &answer);
 
+    return moment_complete(ctl, path, argument, moment, err, answer);
+}
+
+bool moment_complete(struct ctl *ctl, struct buffer *path, const char *argument,
+                     struct moment *moment, enum err err, Wire__Answer *answer)
+{
     if (err == ERR_NO_HISTORY) {
         /* Today's link leads out of the histories, but it might not have been there at that moment. */
         err = ask_elsewhere(ctl, &(struct resolve_options){.follow = FOLLOW_NONE}, err, path,

@@ -33,6 +33,13 @@ bool moment_take(const struct ctl *ctl, struct option_use use, void *field);
  * failure, prints an error and returns false. `argument` is the path as the user typed it, for that message. */
 bool moment_find(struct ctl *ctl, struct buffer *path, const char *argument, struct moment *moment);
 
+/* The two halves of moment_find, for a caller that needs the path's history too. The first sets *out as ctl_fetch does, and
+ * prints nothing. The second takes its results. */
+enum err moment_ask(struct ctl *ctl, const struct buffer *path, struct moment *moment,
+                    Wire__Answer **out);
+bool moment_complete(struct ctl *ctl, struct buffer *path, const char *argument,
+                     struct moment *moment, enum err err, Wire__Answer *answer);
+
 /* A change in a history, or the beginning of the history. */
 struct last_change {
     bool is_listed; /* false for the beginning */

@@ -39,6 +39,9 @@ enum err node_lookup(struct ctl *ctl, Wire__Address *at, Wire__Answer **out);
 /* Like node_lookup, for the attributes alone. An error leaves *out unchanged. */
 enum err node_stat(struct ctl *ctl, Wire__Address *at, Wire__Attr *out);
 
+/* The same for a REQUEST_LOOKUP that was sent early. */
+enum err node_stat_early(struct early_read *lookup, Wire__Attr *out);
+
 /* Like node_stat, but creates an empty node of this kind if there is none. */
 enum err node_ensure(struct ctl *ctl, Wire__Address *at, Wire__Kind kind, Wire__Attr *out);
 

@@ -33,12 +33,38 @@ static bool is_concerned(const struct survey *survey, ProtobufCBinaryData watche
            path_is_within(path.data, path.len, watched.data, watched.len);
 }
 
-/* `all` comes first, so that an agent that starts in between is not taken for a bystander. */
+static uint64_t count_pending(const Wire__Rollout *row)
+{
+    return row != NULL ? row->waiting - row->stuck : 0;
+}
+
+static uint64_t count_failed(const Wire__Rollout *row)
+{
+    return row != NULL ? row->refused + row->unhealthy : 0;
+}
+
+/* True if no agent that the deploy concerns is at work or has failed, whether it counts or not. */
+static bool is_all_well(const struct survey *survey)
+{
+    for (size_t i = 0; i < survey->all.row_count; i++) {
+        const Wire__Rollout *row = survey->all.rows[i];
+        if (is_concerned(survey, row->path) && count_pending(row) + count_failed(row) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* `all` comes first, so that an agent that starts in between is not taken for a bystander. If all is well, no count can
+ * show a bystander, and `counted` is left as it is. */
 static enum err read_both(struct survey *survey, unsigned flags)
 {
     struct ctl *ctl = survey->deploy->ctl;
 
     TRY(rollout_read_at(ctl, survey->top, 0, flags, &survey->all));
+    if ((flags & ROLLOUT_ALL_REPORTS) == 0 && is_all_well(survey)) {
+        return ERR_OK;
+    }
     return rollout_read_at(ctl, survey->top, 0, flags | ROLLOUT_WITHOUT_BYSTANDERS,
                            &survey->counted);
 }
@@ -55,16 +81,6 @@ static enum err read_highest(struct survey *survey)
         }
     }
     return err;
-}
-
-static uint64_t count_pending(const Wire__Rollout *row)
-{
-    return row != NULL ? row->waiting - row->stuck : 0;
-}
-
-static uint64_t count_failed(const Wire__Rollout *row)
-{
-    return row != NULL ? row->refused + row->unhealthy : 0;
 }
 
 /* True if bystanders add to this count in a row that the deploy concerns. */

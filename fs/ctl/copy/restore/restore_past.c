@@ -28,6 +28,8 @@ struct restore {
     const struct restore_request *request; /* NULL if the user ran `quorumctl restore` */
     struct subtree past;
     struct subtree today;
+    struct early_read above;   /* the lookup of the target's directory */
+    struct early_read history; /* of the target */
     struct plan plan;
     uint64_t zxid; /* zxid of the transaction, or 0 if none was applied */
     enum err err;  /* the error of the last plan */
@@ -40,19 +42,23 @@ struct restore {
  * newer one and delete it. A directory that merely had another path at that moment is not unseen.
  */
 
-/* Sets *out to true if the history at `zxid` lacks the directory that is now at `path`. The directory might have been
- * renamed since `zxid`, so the journal is used to find its old path. */
+/* Looks the directory that is now at `path` up at `zxid`. It might have been renamed since, so the journal is used to find its
+ * old path. */
+static enum err look_up_then(struct ctl *ctl, const char *path, uint64_t zxid)
+{
+    AUTO(journal_done) struct journal journal = {.ctl = ctl, .scope = path};
+    size_t later = 0; /* number of changes after `zxid` */
+
+    TRY(journal_read_since(&journal, zxid, &later));
+    const char *then = later < journal.count ? journal.changes[later].scope : journal.scope;
+    return ctl_ask(ctl, REQUEST_LOOKUP(AT_PAST(then, strlen(then), zxid)), NULL);
+}
+
+/* Sets *out to true if the history at `zxid` lacks the directory that is now at `path`. */
 static enum err is_unseen(struct ctl *ctl, const char *path, uint64_t zxid, bool *out)
 {
-    struct journal journal = {.ctl = ctl, .scope = path};
-    size_t later = 0; /* number of changes after `zxid` */
-    enum err err = journal_read_since(&journal, zxid, &later);
+    enum err err = look_up_then(ctl, path, zxid);
 
-    if (err == ERR_OK) {
-        const char *then = later < journal.count ? journal.changes[later].scope : journal.scope;
-        err = ctl_ask(ctl, REQUEST_LOOKUP(AT_PAST(then, strlen(then), zxid)), NULL);
-    }
-    journal_done(&journal);
     *out = err == ERR_NO_NODE || err == ERR_NOT_DIR;
     return *out || err == ERR_ACCESS ? ERR_OK : err;
 }
@@ -62,8 +68,7 @@ static enum err is_unseen(struct ctl *ctl, const char *path, uint64_t zxid, bool
 static enum err mark_unseen(const struct subtree *past, struct subtree *today)
 {
     /* the inode numbers of the past nodes whose kind allows children */
-    struct omap *seen = omap_new();
-    enum err err = ERR_OK;
+    AUTO_OMAP struct omap *seen = omap_new();
 
     for (size_t i = 0; i < past->count; i++) {
         const Wire__Attr *attr = &past->nodes[i].attr;
@@ -71,18 +76,17 @@ static enum err mark_unseen(const struct subtree *past, struct subtree *today)
             omap_put(seen, &attr->ino, sizeof attr->ino, "", 0);
         }
     }
-    for (size_t i = 1; err == ERR_OK && i < today->count; i++) {
+    for (size_t i = 1; i < today->count; i++) {
         struct subtree_node *node = &today->nodes[i];
         node->is_unrecorded = node->is_unrecorded || today->nodes[node->parent].is_unrecorded;
         if (node->is_unrecorded || !subtree_is_dir(node) || node->attr.czxid > past->zxid ||
             omap_get(seen, &node->attr.ino, sizeof node->attr.ino) != NULL) {
             continue;
         }
-        err = is_unseen(today->ctl, subtree_join(today->top, node->path, &today->path), past->zxid,
-                        &node->is_unrecorded);
+        TRY(is_unseen(today->ctl, subtree_join(today->top, node->path, &today->path), past->zxid,
+                      &node->is_unrecorded));
     }
-    omap_free(seen);
-    return err;
+    return ERR_OK;
 }
 
 /* ---- the report ---- */
@@ -118,18 +122,16 @@ static enum ctl_exit report(const struct restore *restore)
 
 /* Fails with ERR_HISTORY_SMALL if the lost data alone exceeds the target's history. The replicas make the exact check,
  * but not in a dry run, and only after all data is uploaded. */
-static enum err check_room(const struct restore *restore)
+static enum err check_room(struct restore *restore)
 {
-    const char *top = restore->today.top;
-    Wire__Answer *answer = NULL;
-    enum err err = ctl_ask(restore->ctl, REQUEST_HISTORY_READ(AT_PATH(top, strlen(top))), &answer);
+    enum err err = early_read_wait(&restore->history);
 
-    if (err == ERR_OK && answer->history != NULL &&
-        restore->plan.lost_bytes > answer->history->bytes_max) {
-        err = ERR_HISTORY_SMALL;
+    if (err != ERR_OK) {
+        return err == ERR_NO_HISTORY ? ERR_OK : err;
     }
-    ctl_free(answer);
-    return err == ERR_NO_HISTORY ? ERR_OK : err;
+    const Wire__History *history = restore->history.answer->history;
+    return history != NULL && restore->plan.lost_bytes > history->bytes_max ? ERR_HISTORY_SMALL
+                                                                            : ERR_OK;
 }
 
 static enum err make_plan(struct restore *restore)
@@ -162,11 +164,9 @@ static bool is_in_place(const struct restore *restore)
 
 /* Checks whether the restore is allowed to write to the target. Also gets the attributes of the target's parent
  * directory. On failure, prints an error and returns false. */
-static bool check_target(const struct restore *restore, Wire__Attr *out_above)
+static bool check_target(struct restore *restore, Wire__Attr *out_above)
 {
     struct ctl *ctl = restore->ctl;
-    const char *top = restore->today.top;
-    size_t above_len = (size_t)(strrchr(top, '/') - top);
 
     if (restore->today.count != 0 && !restore->replaces && !restore->only_missing &&
         !is_in_place(restore)) {
@@ -174,22 +174,25 @@ static bool check_target(const struct restore *restore, Wire__Attr *out_above)
                                "already exists; restore to another path, or use --replace");
         return false;
     }
-    enum err err = node_stat(ctl, AT_PATH(top, above_len != 0 ? above_len : 1), out_above);
-    if (err == ERR_OK && out_above->kind != WIRE__KIND__KIND_DIR &&
-        out_above->kind != WIRE__KIND__KIND_PLAIN) {
-        err = ERR_NOT_DIR;
-    } else if (restore->today.count != 0 && err == ERR_ACCESS) {
-        /* Ignore the error. The client's key might give access only to the restored directory, and not to its
-         * parent. */
-        err = ERR_OK;
+    enum err err = node_stat_early(&restore->above, out_above);
+    /* The client's key might give access only to the restored directory, and not to its parent. */
+    if (err == ERR_ACCESS && restore->today.count != 0) {
+        return true;
     }
     if (err == ERR_NO_NODE) {
         (void)ctl_fail_because(ctl, restore->to, err,
                                "the parent directory does not exist; restore or create it first");
-    } else if (err != ERR_OK) {
-        (void)ctl_fail(ctl, restore->to, err);
+        return false;
     }
-    return err == ERR_OK;
+    if (err != ERR_OK) {
+        (void)ctl_fail(ctl, restore->to, err);
+        return false;
+    }
+    if (out_above->kind != WIRE__KIND__KIND_DIR && out_above->kind != WIRE__KIND__KIND_PLAIN) {
+        (void)ctl_fail(ctl, restore->to, ERR_NOT_DIR);
+        return false;
+    }
+    return true;
 }
 
 /* On failure, prints an error and returns false. */
@@ -204,10 +207,30 @@ static bool check_request(struct restore *restore)
            request->guard(request->arg, &restore->past, &restore->today);
 }
 
-static enum err read_today(struct restore *restore)
+/* These answers are needed only after the target is read, but can come with it. */
+static void ask_about_target(struct restore *restore)
 {
+    const char *top = restore->today.top;
+    size_t above_len = (size_t)(strrchr(top, '/') - top);
+
+    early_read_send(&restore->above, restore->ctl,
+                    REQUEST_LOOKUP(AT_PATH(top, above_len != 0 ? above_len : 1)));
+    early_read_send(&restore->history, restore->ctl,
+                    REQUEST_HISTORY_READ(AT_PATH(top, strlen(top))));
+}
+
+static enum err read_today_again(struct restore *restore)
+{
+    plan_done(&restore->plan);
     subtree_done(&restore->today);
-    TRY(subtree_read(&restore->today));
+    ask_about_target(restore);
+    return subtree_read(&restore->today);
+}
+
+/* `read_err` is the result of reading restore->today. */
+static enum err complete_today(struct restore *restore, enum err read_err)
+{
+    TRY(read_err);
     if (is_in_place(restore) && restore->today.zxid == 0 && !restore->only_missing) {
         TRY(mark_unseen(&restore->past, &restore->today));
     }
@@ -217,51 +240,69 @@ static enum err read_today(struct restore *restore)
     return ERR_OK;
 }
 
-static enum ctl_exit compare_and_send(struct restore *restore)
+/* Fills in the inputs of the plan, and checks them. On failure, prints an error. */
+static enum ctl_exit begin_plan(struct restore *restore)
 {
     const struct restore_request *request = restore->request;
-    struct plan *plan = &restore->plan;
 
+    if (restore->only_missing) {
+        enum err err = restore_last_states(&restore->past, &restore->today);
+        if (err != ERR_OK) {
+            return subtree_fail(&restore->past, err);
+        }
+    }
+    restore->plan = (struct plan){.wanted = &restore->past,
+                                  .current = &restore->today,
+                                  .condition = request != NULL ? request->condition : NULL,
+                                  .shows_modes = request != NULL && request->shows_modes,
+                                  .keeps_closed = request != NULL && request->keeps_closed,
+                                  .only_missing = restore->only_missing,
+                                  .failed = SUBTREE_NONE};
+    return check_target(restore, &restore->plan.above) && check_request(restore) ? CTL_OK
+                                                                                 : CTL_FAILED;
+}
+
+/* Sets *out_is_refused if the review has printed an error. Nothing is sent then. */
+static enum err plan_and_send(struct restore *restore, bool *out_is_refused)
+{
+    const struct restore_request *request = restore->request;
+
+    TRY(make_plan(restore));
+    if (request != NULL && request->review != NULL &&
+        !request->review(request->arg, &restore->plan)) {
+        *out_is_refused = true;
+        return ERR_INVALID;
+    }
+    return send_plan(restore);
+}
+
+/* `read_err` is the result of the first read of restore->today. */
+static enum ctl_exit compare_and_send(struct restore *restore, enum err read_err)
+{
     for (unsigned tries = 1;; tries++) {
-        plan_done(plan);
-        enum err err = read_today(restore);
+        enum err err = complete_today(restore, tries == 1 ? read_err : read_today_again(restore));
         if (err == ERR_BAD_VERSION && tries < PLAN_TRIES_MAX) {
             continue;
         }
         if (err != ERR_OK) {
             return subtree_fail(&restore->today, err);
         }
-        if (restore->only_missing) {
-            err = restore_last_states(&restore->past, &restore->today);
+        enum ctl_exit code = begin_plan(restore);
+        if (code != CTL_OK) {
+            return code;
         }
-        if (err != ERR_OK) {
-            return subtree_fail(&restore->past, err);
-        }
-        *plan = (struct plan){.wanted = &restore->past,
-                              .current = &restore->today,
-                              .condition = request != NULL ? request->condition : NULL,
-                              .shows_modes = request != NULL && request->shows_modes,
-                              .keeps_closed = request != NULL && request->keeps_closed,
-                              .only_missing = restore->only_missing,
-                              .failed = SUBTREE_NONE};
-        if (!check_target(restore, &plan->above) || !check_request(restore)) {
-            return CTL_FAILED;
-        }
-        err = make_plan(restore);
-        if (err == ERR_OK && request != NULL && request->review != NULL &&
-            !request->review(request->arg, plan)) {
+        bool is_refused = false;
+        err = plan_and_send(restore, &is_refused);
+        if (is_refused) {
             return CTL_FAILED;
         }
         if (err == ERR_OK) {
-            err = send_plan(restore);
+            restore_parts_warn(&restore->plan);
+            return restore->request != NULL ? CTL_OK : report(restore);
         }
-        if (err == ERR_OK) {
-            restore_parts_warn(plan);
-            return request != NULL ? CTL_OK : report(restore);
-        }
-        if (!plan_is_conflict(plan, err) || tries == PLAN_TRIES_MAX) {
+        if (!plan_is_conflict(&restore->plan, err) || tries == PLAN_TRIES_MAX) {
             restore->err = err;
-            return plan_fail(plan, restore->to, err);
+            return plan_fail(&restore->plan, restore->to, err);
         }
     }
 }
@@ -290,14 +331,16 @@ static enum ctl_exit read_and_restore(struct restore *restore, const char *argum
     if (restore->request != NULL && restore->request->past_excludes != NULL) {
         restore->past.excludes = restore->request->past_excludes;
     }
-    enum err err = subtree_read(&restore->past);
+    ask_about_target(restore);
+    enum err today_err = ERR_OK;
+    enum err err = subtree_read_both(&restore->past, &restore->today, &today_err);
     if (err != ERR_OK) {
         return subtree_fail(&restore->past, err);
     }
     if (restore->past.count == 0 && (restore->request == NULL || !restore->request->may_remove)) {
         return moment_end(ctl, argument, restore->moment.zxid, ERR_NO_NODE);
     }
-    return compare_and_send(restore);
+    return compare_and_send(restore, today_err);
 }
 
 static enum ctl_exit run(struct restore *restore, const char *argument)
@@ -327,6 +370,8 @@ static enum ctl_exit run(struct restore *restore, const char *argument)
 static void restore_done(struct restore *restore)
 {
     plan_done(&restore->plan);
+    early_read_done(&restore->above);
+    early_read_done(&restore->history);
     subtree_done(&restore->past);
     subtree_done(&restore->today);
     buffer_done(&restore->from);

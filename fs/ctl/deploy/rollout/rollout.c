@@ -333,7 +333,7 @@ static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryD
     }
     Wire__RolloutOp *op =
         WIRE(RolloutOp, rollout_op, .at = AT_TARGET(ctl), .only = only, .change_zxid = change_zxid);
-    enum err err = rollout_change_pin(ctl, op, /* wait_ms */ 0, &zxid);
+    enum err err = rollout_change_pin(ctl, op, /* target */ NULL, /* wait_ms */ 0, &zxid);
     if (err != ERR_OK) {
         return rollout_pin_failed(ctl, argument, err);
     }

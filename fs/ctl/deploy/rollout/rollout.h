@@ -56,9 +56,9 @@ bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer
 /* Sends the operation, and sets *out_zxid to its entry or to 0. Waits while deploys hold the lock, and names each.
  * Deploys of one existing path go in the order of their arrival. Fails with ERR_BUSY if a stage or batch of another deploy, without
  * its bake, takes longer than `wait_ms` plus the time to notice that it was killed. Any other
- * operation waits for 15 s in all. */
-enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_ms,
-                            uint64_t *out_zxid);
+ * operation waits for 15 s in all. For a deploy, `target` is a recent lookup of the path; otherwise it is NULL. */
+enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, struct early_read *target,
+                            uint64_t wait_ms, uint64_t *out_zxid);
 
 /* Like ctl_fail, for an error of rollout_change_pin. */
 enum ctl_exit rollout_pin_failed(const struct ctl *ctl, const char *argument, enum err err);

@@ -135,12 +135,13 @@ static enum err await_grant(struct ctl *ctl, uint64_t ino, uint64_t ticket, uint
     return ERR_OK;
 }
 
-static enum err take_queue_lock(struct ctl *ctl, uint64_t wait_ms, struct holder *holder)
+static enum err take_queue_lock(struct ctl *ctl, struct early_read *target, uint64_t wait_ms,
+                                struct holder *holder)
 {
     AUTO_ANSWER Wire__Answer *answer = NULL;
     Wire__Attr attr;
 
-    TRY(node_stat(ctl, AT_TARGET(ctl), &attr));
+    TRY(node_stat_early(target, &attr));
     TRY(ctl_ask(ctl,
                 REQUEST_LOCK(attr.ino, .space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, .owner = 1,
                              .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .start = UINT64_MAX,
@@ -150,17 +151,18 @@ static enum err take_queue_lock(struct ctl *ctl, uint64_t wait_ms, struct holder
 }
 
 /* Waits for the deploys that came earlier. A deploy that cannot join the queue, as for a new path, goes on without it. */
-static enum err queue_up(struct ctl *ctl, uint64_t wait_ms, struct holder *holder)
+static enum err queue_up(struct ctl *ctl, struct early_read *target, uint64_t wait_ms,
+                         struct holder *holder)
 {
-    enum err err = take_queue_lock(ctl, wait_ms, holder);
+    enum err err = take_queue_lock(ctl, target, wait_ms, holder);
     bool ends_deploy =
         err == ERR_BUSY || err == ERR_CANCELED || err == ERR_TIMEOUT || err == ERR_NO_LEADER;
 
     return ends_deploy ? err : ERR_OK;
 }
 
-enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_ms,
-                            uint64_t *out_zxid)
+enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, struct early_read *target,
+                            uint64_t wait_ms, uint64_t *out_zxid)
 {
     bool is_deploy = op->deployer.len != 0;
     struct holder holder = {.lock_zxid = UINT64_MAX,
@@ -168,7 +170,7 @@ enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_
 
     *out_zxid = 0;
     if (is_deploy) {
-        TRY(queue_up(ctl, wait_ms, &holder));
+        TRY(queue_up(ctl, target, wait_ms, &holder));
     }
     for (;;) {
         AUTO_ANSWER Wire__Answer *answer = NULL;
