@@ -81,18 +81,21 @@ static enum err take_chunk(void *arg, size_t item, enum err err, const Wire__Ans
     struct put *put = arg;
     struct pair *pair = &put->pairs[item / CHUNKS_MAX];
 
-    /* After a local error, the directory must keep the path of that file. */
-    if (err == ERR_OK && pair->has_same_data && put->local.why == NULL) {
-        err = local_tree_chunk(&put->local, &put->local.subtree.nodes[item / CHUNKS_MAX],
-                               item % CHUNKS_MAX, &put->chunk);
-        pair->has_same_data =
-            err == ERR_OK && answer->attr != NULL &&
-            answer->attr->mzxid == pair->today->attr.mzxid &&
-            ctl_is_equal(answer->data, wire_bytes(put->chunk.data, put->chunk.len));
+    if (err != ERR_OK) {
+        /* A file that the user may not read counts as different. The transaction notices one that is gone. */
+        pair->has_same_data = false;
+        return err == ERR_ACCESS || err == ERR_STALE ? ERR_OK : err;
     }
-    /* A file that the user may not read counts as different. The transaction notices one that is gone. */
-    pair->has_same_data = pair->has_same_data && err == ERR_OK;
-    return err == ERR_ACCESS || err == ERR_STALE ? ERR_OK : err;
+    /* After a local error, the directory must keep the path of that file. */
+    if (!pair->has_same_data || put->local.why != NULL) {
+        return ERR_OK;
+    }
+    pair->has_same_data = false;
+    TRY(local_tree_chunk(&put->local, &put->local.subtree.nodes[item / CHUNKS_MAX],
+                         item % CHUNKS_MAX, &put->chunk));
+    pair->has_same_data = answer->attr != NULL && answer->attr->mzxid == pair->today->attr.mzxid &&
+                          ctl_is_equal(answer->data, wire_bytes(put->chunk.data, put->chunk.len));
+    return ERR_OK;
 }
 
 /* Fills in a pair. If the data might be equal, sends the reads that compare it. */
@@ -339,14 +342,18 @@ static enum ctl_exit check_target(struct put *put)
         return CTL_OK;
     }
     enum err err = read_above(put);
-    if (err == ERR_OK && put->plan.above.kind != WIRE__KIND__KIND_DIR &&
-        put->plan.above.kind != WIRE__KIND__KIND_PLAIN) {
-        err = ERR_NOT_DIR;
+    if (err == ERR_NO_NODE) {
+        return ctl_fail_because(ctl, put->options.to, err,
+                                "the parent directory does not exist; create it first");
     }
-    return err == ERR_NO_NODE
-               ? ctl_fail_because(ctl, put->options.to, err,
-                                  "the parent directory does not exist; create it first")
-               : ctl_end(ctl, put->options.to, err);
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, put->options.to, err);
+    }
+    if (put->plan.above.kind != WIRE__KIND__KIND_DIR &&
+        put->plan.above.kind != WIRE__KIND__KIND_PLAIN) {
+        return ctl_fail(ctl, put->options.to, ERR_NOT_DIR);
+    }
+    return CTL_OK;
 }
 
 static bool has_children(const struct subtree *subtree, size_t index)
@@ -520,10 +527,13 @@ bool put_open(struct ctl *ctl, const struct put_options *options, struct put **o
     enum err err = read_local(put);
     if (err == ERR_IO) {
         (void)ctl_fail_because(ctl, (const char *)local->path.data, err, "%s", put->local.why);
-    } else if (err != ERR_OK) {
-        (void)subtree_fail(local, err);
+        return false;
     }
-    return err == ERR_OK && put_modes_check_privates(&put->modes) &&
+    if (err != ERR_OK) {
+        (void)subtree_fail(local, err);
+        return false;
+    }
+    return put_modes_check_privates(&put->modes) &&
            (!options->asks_git ||
             put_clone_check_source(&put->local, options->privates, options->publics)) &&
            (!options->is_deploy || put_clone_check_placeholders(&put->local));

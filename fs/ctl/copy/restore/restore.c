@@ -67,12 +67,20 @@ static size_t parent_len(const struct ctl *ctl)
     return slash != path ? (size_t)(slash - path) : 1;
 }
 
+/* Fails with ERR_HAS_HISTORY if the target has a history setting of its own. */
+static enum err check_no_setting(struct ctl *ctl, uint64_t ino)
+{
+    uint64_t setting = 0;
+
+    TRY(staging_find_setting(ctl, wire_text(ctl_target(ctl)), &setting));
+    return setting == ino ? ERR_HAS_HISTORY : ERR_OK;
+}
+
 /* Checks everything about the target that can be checked before the copy, and sets restore->parent. */
 static enum ctl_exit check_target(struct restore *restore)
 {
     struct ctl *ctl = restore->ctl;
     Wire__Attr attr;
-    uint64_t setting = 0;
     enum err err = node_stat(ctl, AT_PATH(ctl->path.data, parent_len(ctl)), &attr);
 
     if (err != ERR_OK) {
@@ -85,14 +93,15 @@ static enum ctl_exit check_target(struct restore *restore)
         return CTL_OK;
     }
     err = node_stat(ctl, AT_TARGET(ctl), &attr);
-    if (err == ERR_OK && !restore->options->replaces) {
+    if (err != ERR_OK) {
+        return err == ERR_NO_NODE ? CTL_OK : ctl_fail(ctl, restore->to, err);
+    }
+    if (!restore->options->replaces) {
         return fail_at(restore->to, ERR_EXISTS,
                        "already exists; restore to another path, or use --missing or --replace");
     }
-    if (err == ERR_OK) {
-        err = staging_find_setting(ctl, wire_text(ctl_target(ctl)), &setting);
-    }
-    if (err == ERR_OK && setting == attr.ino) {
+    err = check_no_setting(ctl, attr.ino);
+    if (err == ERR_HAS_HISTORY) {
         return fail_at(
             restore->to, ERR_HAS_HISTORY,
             "cannot be replaced, because its history would be lost; restore its contents "
@@ -224,40 +233,49 @@ static enum err put_in_place(const struct restore *restore)
     return ctl_ask(ctl, request, NULL);
 }
 
+/* Sets *out_has_secrets if the error is that of carry_over for a copy with secrets. */
+static enum err copy_into_place(const struct restore *restore, struct restore_copy *copy,
+                                const struct node_attr *attr, bool *out_has_secrets)
+{
+    const struct restore_copy_top top = {.from = *attr, .to = restore->staging, .name = NEW_NAME};
+
+    TRY(restore_copy_run(copy, &top, 1));
+    if (restore->options->replaces) {
+        enum err err = carry_over(restore, copy);
+        *out_has_secrets = err == ERR_EXISTS;
+        TRY(err);
+    }
+    return put_in_place(restore);
+}
+
 static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tree,
                                   const struct node_attr *attr)
 {
-    const struct restore_copy_top top = {.from = *attr, .to = restore->staging, .name = NEW_NAME};
     struct restore_copy copy = {.ctl = restore->ctl, .tree = tree};
-    enum err err = restore_copy_run(&copy, &top, 1);
+    bool has_secrets = false;
+    enum err err = copy_into_place(restore, &copy, attr, &has_secrets);
 
-    if (err == ERR_OK && restore->options->replaces) {
-        err = carry_over(restore, &copy);
-        if (err == ERR_EXISTS) {
-            ctl_progress_end();
-            return fail_at(restore->to, err,
-                           "is too large or too busy to keep its secrets, and those of the "
-                           "snapshot may have been revoked; restore its contents separately, or "
-                           "move it away first");
-        }
-    }
-    if (err == ERR_OK) {
-        err = put_in_place(restore);
-    }
     ctl_progress_end();
-    const char *const made[] = {ctl_target(restore->ctl)};
-    if (err == ERR_OK && !restore_settings(&copy, (const char *)restore->from.data, made, 1)) {
-        return CTL_FAILED;
-    }
-    if (err == ERR_OK) {
-        restore_copy_print(restore->ctl, &copy.counts);
+    if (has_secrets) {
+        return fail_at(restore->to, err,
+                       "is too large or too busy to keep its secrets, and those of the "
+                       "snapshot may have been revoked; restore its contents separately, or "
+                       "move it away first");
     }
     if (err == ERR_HAS_HISTORY) {
         return fail_at(restore->to, err,
                        "cannot be replaced, because a directory in it would lose its history; "
                        "restore its contents separately, or remove that history");
     }
-    return ctl_end(restore->ctl, restore->to, err);
+    if (err != ERR_OK) {
+        return ctl_fail(restore->ctl, restore->to, err);
+    }
+    const char *const made[] = {ctl_target(restore->ctl)};
+    if (!restore_settings(&copy, (const char *)restore->from.data, made, 1)) {
+        return CTL_FAILED;
+    }
+    restore_copy_print(restore->ctl, &copy.counts);
+    return CTL_OK;
 }
 
 /* ---- the command ---- */
@@ -314,22 +332,26 @@ static enum ctl_exit prepare_target(struct restore *restore)
 static enum ctl_exit run_to(struct restore *restore, const char *file)
 {
     struct ctl *ctl = restore->ctl;
-    struct buffer error = {0};
+    AUTO(buffer_done) struct buffer error = {0};
     struct saved *saved = NULL;
-    enum ctl_exit code = CTL_FAILED;
 
     if (restore->options->into == NULL && prepare_target(restore) != CTL_OK) {
         return CTL_FAILED;
     }
     enum err err = saved_open(file, on_read, ctl, &saved, &error);
-    if (err == ERR_OK) {
-        code = restore_from(restore, saved_tree(saved));
-    } else {
+    if (err != ERR_OK) {
+        saved_close(saved);
         (void)message_fail(NULL, err, "%s", ctl_quote((const char *)error.data));
+        return CTL_FAILED;
     }
+    enum ctl_exit code = restore_from(restore, saved_tree(saved));
     saved_close(saved);
-    buffer_done(&error);
     return code;
+}
+
+static void restore_done(struct restore *restore)
+{
+    buffer_done(&restore->from);
 }
 
 /* Returns what is wrong with the options and the number of arguments, or NULL. */
@@ -370,12 +392,13 @@ static enum ctl_exit run(struct ctl *ctl)
     if (options.at.is_given) {
         return restore_past(ctl, &options);
     }
+    AUTO(restore_done)
     struct restore restore = {.ctl = ctl, .options = &options, .to = ctl->argv[ctl->argc - 1]};
     enum err err = ctl_path(ctl, ctl->argv[1], &restore.from);
-    enum ctl_exit code =
-        err == ERR_OK ? run_to(&restore, ctl->argv[0]) : ctl_fail(ctl, ctl->argv[1], err);
-    buffer_done(&restore.from);
-    return code;
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, ctl->argv[1], err);
+    }
+    return run_to(&restore, ctl->argv[0]);
 }
 
 static const struct option_row rows[] = {

@@ -102,24 +102,26 @@ static enum err take_answer(void *arg, size_t first, enum err err, const Wire__A
     return ERR_OK;
 }
 
-/* Sends the current batch. */
-static enum err flush(struct work *work)
+static enum err send_packed(struct work *work)
 {
     ProtobufCMessage *message = NULL;
 
+    TRY(wire_unpack(&wire__multi_op__descriptor, work->packed.data, work->packed.len, &message));
+    const Wire__MultiOp *multi = (const Wire__MultiOp *)message;
+    size_t first = work->first_unsent < work->wanted.count ? work->first_unsent : SIZE_MAX;
+    pipeline_add(&work->pipeline, REQUEST_MULTI(multi->parts, multi->n_parts), first,
+                 work->packed.len);
+    wire_free(message);
+    return work->pipeline.err;
+}
+
+/* Sends the current batch. */
+static enum err flush(struct work *work)
+{
     if (work->parts == 0) {
         return work->pipeline.err;
     }
-    enum err err =
-        wire_unpack(&wire__multi_op__descriptor, work->packed.data, work->packed.len, &message);
-    if (err == ERR_OK) {
-        const Wire__MultiOp *multi = (const Wire__MultiOp *)message;
-        size_t first = work->first_unsent < work->wanted.count ? work->first_unsent : SIZE_MAX;
-        pipeline_add(&work->pipeline, REQUEST_MULTI(multi->parts, multi->n_parts), first,
-                     work->packed.len);
-        err = work->pipeline.err;
-    }
-    wire_free(message);
+    enum err err = send_packed(work);
     buffer_clear(&work->packed);
     work->first_unsent = work->wanted.count;
     work->parts = 0;

@@ -239,21 +239,21 @@ static enum err try_older_ends(struct search *search, bool *out_is_any)
     return pipeline_wait(&pipeline);
 }
 
+static enum err keep_acls(struct subtree_node *node, const Wire__Answer *answer)
+{
+    TRY(subtree_take_acl(answer, POSIX_ACL_ACCESS, &node->acl));
+    return subtree_take_acl(answer, POSIX_ACL_DEFAULT, &node->default_acl);
+}
+
 static enum err take_acls(void *arg, size_t index, enum err err, const Wire__Answer *answer)
 {
     struct search *search = arg;
-    struct subtree_node *node = &search->past->nodes[index];
 
     if (err == ERR_ACCESS) {
         return ERR_OK; /* Replicas show an access ACL even without read permission. */
     }
-    if (err == ERR_OK) {
-        err = subtree_take_acl(answer, POSIX_ACL_ACCESS, &node->acl);
-    }
-    if (err == ERR_OK) {
-        err = subtree_take_acl(answer, POSIX_ACL_DEFAULT, &node->default_acl);
-    }
-    return blame(search, index, err);
+    TRY(blame(search, index, err));
+    return blame(search, index, keep_acls(&search->past->nodes[index], answer));
 }
 
 #define AT_SOURCE(node) AT_PAST((node)->source, strlen((node)->source), (node)->source_zxid)
@@ -297,15 +297,16 @@ static enum err take_present_acl(void *arg, size_t index, enum err err, const Wi
 {
     struct search *search = arg;
     struct subtree_node *node = &search->past->nodes[index];
-    struct buffer acl = {0};
+    AUTO(buffer_done) struct buffer acl = {0};
 
-    if (err == ERR_OK) {
-        err = subtree_take_acl(answer, POSIX_ACL_ACCESS, &acl);
+    node->has_other_name = false;
+    if (err == ERR_NO_NODE || err == ERR_STALE || err == ERR_ACCESS) {
+        return ERR_OK;
     }
-    node->has_other_name = err == ERR_OK && is_same_acl(&acl, &node->acl);
-    buffer_done(&acl);
-    return err == ERR_NO_NODE || err == ERR_STALE || err == ERR_ACCESS ? ERR_OK
-                                                                       : blame(search, index, err);
+    TRY(blame(search, index, err));
+    TRY(blame(search, index, subtree_take_acl(answer, POSIX_ACL_ACCESS, &acl)));
+    node->has_other_name = is_same_acl(&acl, &node->acl);
+    return ERR_OK;
 }
 
 /* A name that was renamed away comes back as a copy. */

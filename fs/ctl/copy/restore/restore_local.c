@@ -120,20 +120,26 @@ static enum err read_data(struct local *local, const struct node_attr *attr, uin
                      &local->data);
 }
 
+static enum err write_data(struct local *local, const char *path, int fd,
+                           const struct node_attr *attr)
+{
+    for (uint64_t done = 0; done < attr->data_bytes; done += FILE_BYTES_MAX) {
+        TRY(read_data(local, attr, done));
+        if (disk_write_all(fd, local->data.data, local->data.len) != 0) {
+            return fail(local, path);
+        }
+    }
+    return ERR_OK;
+}
+
 static enum err write_file(struct local *local, const char *path, const struct node_attr *attr)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    enum err err = ERR_OK;
 
     if (fd < 0) {
         return fail(local, path);
     }
-    for (uint64_t done = 0; err == ERR_OK && done < attr->data_bytes; done += FILE_BYTES_MAX) {
-        err = read_data(local, attr, done);
-        if (err == ERR_OK && disk_write_all(fd, local->data.data, local->data.len) != 0) {
-            err = fail(local, path);
-        }
-    }
+    enum err err = write_data(local, path, fd, attr);
     if (close(fd) != 0 && err == ERR_OK) {
         err = fail(local, path);
     }
@@ -287,31 +293,37 @@ static enum err write_target(struct local *local, const struct node_attr *from, 
     return ERR_OK;
 }
 
+static void local_done(struct local *local)
+{
+    for (size_t i = 0; i < local->dirs.count; i++) {
+        free(local->dirs.items[i].path);
+    }
+    ARRAY_DONE(&local->dirs);
+    buffer_done(&local->data);
+    omap_free(local->linked);
+}
+
 enum ctl_exit restore_local(struct ctl *ctl, struct tree *tree, const struct node_attr *from,
                             const char *name, const char *directory)
 {
-    struct local local = {.tree = tree, .target = directory, .linked = omap_new()};
+    AUTO(local_done) struct local local = {.tree = tree, .target = directory, .linked = omap_new()};
     enum err err = write_target(&local, from, name);
 
     ctl_progress_end();
-    if (err == ERR_OK) {
-        restore_copy_print(ctl, &local.counts);
-    } else if (!local.has_reported) {
-        (void)ctl_fail(ctl, directory, err);
+    if (err != ERR_OK) {
+        if (!local.has_reported) {
+            (void)ctl_fail(ctl, directory, err);
+        }
+        if (local.counts.nodes > 1) {
+            message_warn("the copy in '%s' is incomplete", ctl_quote(directory));
+        }
+        return CTL_FAILED;
     }
-    if (err != ERR_OK && local.counts.nodes > 1) {
-        message_warn("the copy in '%s' is incomplete", ctl_quote(directory));
-    }
-    if (err == ERR_OK && local.incomplete != 0) {
+    restore_copy_print(ctl, &local.counts);
+    if (local.incomplete != 0) {
         message_warn("left out %" PRIu64
                      " owners, attributes or devices: they need root, or another filesystem",
                      local.incomplete);
     }
-    for (size_t i = 0; i < local.dirs.count; i++) {
-        free(local.dirs.items[i].path);
-    }
-    ARRAY_DONE(&local.dirs);
-    buffer_done(&local.data);
-    omap_free(local.linked);
-    return err == ERR_OK ? CTL_OK : CTL_FAILED;
+    return CTL_OK;
 }

@@ -131,17 +131,18 @@ static enum err compare_child(void *arg, const char *name, const struct node_att
     return compare_node(comparison, path, attr, found != NULL ? (*found)->attr : NULL);
 }
 
+static void comparison_done(struct comparison *comparison)
+{
+    list_done(&comparison->present);
+}
+
 static enum err compare_dir(struct missing *missing, struct shared_dir dir)
 {
-    struct comparison comparison = {.missing = missing, .dir = dir};
-    enum err err = list_read(missing->copy.ctl, AT_INO(dir.ino), &comparison.present);
+    AUTO(comparison_done) struct comparison comparison = {.missing = missing, .dir = dir};
 
-    if (err == ERR_OK) {
-        list_sort(&comparison.present);
-        err = saved_each_child(missing->copy.tree, dir.saved, compare_child, &comparison);
-    }
-    list_done(&comparison.present);
-    return err;
+    TRY(list_read(missing->copy.ctl, AT_INO(dir.ino), &comparison.present));
+    list_sort(&comparison.present);
+    return saved_each_child(missing->copy.tree, dir.saved, compare_child, &comparison);
 }
 
 static enum err find_gaps(struct missing *missing, const struct node_attr *from, uint64_t parent)
@@ -248,25 +249,29 @@ static void missing_done(struct missing *missing)
 enum ctl_exit restore_missing(struct ctl *ctl, struct tree *tree, const char *path,
                               const struct node_attr *from, uint64_t parent, bool is_dry_run)
 {
+    AUTO(missing_done)
     struct missing missing = {.copy = {.ctl = ctl, .tree = tree}, .is_dry_run = is_dry_run};
+    const char *to = ctl->argv[ctl->argc - 1];
     enum err err = find_gaps(&missing, from, parent);
-    bool has_settings = true;
 
     ctl_progress_end();
-    if (err == ERR_OK && missing.is_dry_run) {
-        print_dry_run(&missing);
-    } else if (err == ERR_OK) {
-        err = fill_gaps(&missing);
-        /* Even after an error, some gaps may be filled. */
-        has_settings = restore_settings(
-            &missing.copy, path, (const char *const *)missing.filled.items, missing.filled.count);
-        if (err == ERR_OK && has_settings) {
-            restore_copy_print(ctl, &missing.copy.counts);
-        }
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, to, err);
     }
-    missing_done(&missing);
-    if (err == ERR_OK && !has_settings) {
+    if (is_dry_run) {
+        print_dry_run(&missing);
+        return CTL_OK;
+    }
+    err = fill_gaps(&missing);
+    /* Even after an error, some gaps may be filled. */
+    bool has_settings = restore_settings(
+        &missing.copy, path, (const char *const *)missing.filled.items, missing.filled.count);
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, to, err);
+    }
+    if (!has_settings) {
         return CTL_FAILED;
     }
-    return ctl_end(ctl, ctl->argv[ctl->argc - 1], err);
+    restore_copy_print(ctl, &missing.copy.counts);
+    return CTL_OK;
 }

@@ -114,24 +114,36 @@ static enum err visit(struct search *search, struct dir dir)
     return saved_each_child(tree, dir.ino, take_child, search);
 }
 
+static enum err visit_all(struct search *search)
+{
+    const struct tree_address at = {.path = (const uint8_t *)search->from,
+                                    .path_len = strlen(search->from)};
+    struct node_attr top;
+
+    TRY(tree_lookup(search->copy->tree, &at, &everything, &top, /* parent */ NULL));
+    if (saved_is_dir(&top)) {
+        add_dir(search, top.ino, xstrdup(""));
+    }
+    for (size_t i = 0; i < search->dirs.count; i++) {
+        TRY(visit(search, search->dirs.items[i]));
+    }
+    return ERR_OK;
+}
+
+static void search_done(struct search *search)
+{
+    for (size_t i = 0; i < search->dirs.count; i++) {
+        free(search->dirs.items[i].path);
+    }
+    ARRAY_DONE(&search->dirs);
+    buffer_done(&search->path);
+}
+
 bool restore_settings(const struct restore_copy *copy, const char *from, const char *const *made,
                       size_t count)
 {
-    const struct tree_address at = {.path = (const uint8_t *)from, .path_len = strlen(from)};
+    AUTO(search_done)
     struct search search = {.copy = copy, .from = from, .made = made, .made_count = count};
-    struct node_attr top;
-    enum err err = tree_lookup(copy->tree, &at, &everything, &top, /* parent */ NULL);
 
-    if (err == ERR_OK && saved_is_dir(&top)) {
-        add_dir(&search, top.ino, xstrdup(""));
-    }
-    for (size_t i = 0; i < search.dirs.count; i++) {
-        if (err == ERR_OK) {
-            err = visit(&search, search.dirs.items[i]);
-        }
-        free(search.dirs.items[i].path);
-    }
-    ARRAY_DONE(&search.dirs);
-    buffer_done(&search.path);
-    return ctl_end(copy->ctl, from, err) == CTL_OK && !search.has_failed;
+    return ctl_end(copy->ctl, from, visit_all(&search)) == CTL_OK && !search.has_failed;
 }
