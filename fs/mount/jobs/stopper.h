@@ -4,8 +4,8 @@
  *
  * If the supervisor dies or freezes, the kernel kills the jobs (job_groups.h). It misses process 1 of a container, the
  * processes that began in the supervisor's last 0.5 s or later, and a job outside a lock directory that got its lock in
- * the last 0.1 s. A frozen supervisor notices no release, so the kernel can still kill that job. A process that hangs
- * in execve(2) delays a pause, and its job is killed if that lasts until the time of SIGKILL.
+ * the last 0.1 s. A frozen supervisor notices no release, so the kernel can kill a job that has released its lock.
+ * A process that hangs in execve(2) delays a pause, and its job is killed if that lasts until the time of SIGKILL.
  *
  * While a job is being stopped, its unlock gives EIO, and the removal of its lock or of its locked file gives EBUSY.
  */

@@ -3,9 +3,9 @@
  * Takes over the FUSE connection of a killed mount process, with the nodes that the kernel references and the files
  * that programs have open. Unpublished changes and locks are lost.
  *
- * A file with unpublished data gives EIO until it is opened again or emptied. So does a descriptor with a lock, of
- * O_TMPFILE, or of a file in `.quorumfs`. The calls and mapped pages of a process that was killed meanwhile are
- * refused. A change of a name, a create with O_EXCL, an append, or the creation or removal of an extended attribute
+ * A file with unpublished data gives EIO until it is opened again or emptied. A descriptor with a lock, of
+ * O_TMPFILE, or of a file in `.quorumfs` always does. The calls and mapped pages of a process that was killed meanwhile
+ * are refused. A change of a name, a create with O_EXCL, an append, or the creation or removal of an extended attribute
  * that was in progress is never repeated, and gives ETIMEDOUT.
  *
  * The supervisor mounts afresh if the new program needs other kernel features or has failed five times in a row, if the

@@ -13,9 +13,9 @@
  *
  * Appends overwrite nothing, and often are the log that reports the loss. So only those of a job count.
  *
- * A file that a covered process has mapped and may change is dead (lease.h). For a lock without a job, the fence covers
- * the descendants of the maker's session leader, or of the group leader of a job that cannot be stopped, but allows
- * their further changes. With `soft`, it fails only the calls of jobs.
+ * At the session's end, the descriptors of a file that a covered process has mapped and may change are dead (lease.h).
+ * For a lock without a job, the fence covers the descendants of the maker's session leader, or of the group leader of a
+ * job that cannot be stopped, but allows their further changes. With `soft`, it fails only the calls of jobs.
  */
 #pragma once
 

@@ -11,7 +11,8 @@
  *   switched.
  * - The mount was disconnected while names in the file's directory changed, or it has been reloaded.
  * - The kernel has forgotten the file, to free memory or because a directory above it was renamed.
- * - The mount lacks an ACL: the owner was the only reader before, or the ACL is too large to be cached.
+ * - The mount lacks the ACL of a node with extended attributes: its owner was the only reader before, or the ACL is too
+ *   large to be cached.
  * - The host has a --no-root key.
  */
 #pragma once
