@@ -76,8 +76,8 @@ def compare_walks(root, zxid):
 
 
 def drop_capabilities():
-    """The kernel lets root of a user namespace override the modes of its own files, and the relay does not (docs/internals/replica.md,
-    "Callers of a mount"). quorumctl gets the capabilities again at its start."""
+    """The kernel lets root of a user namespace override the modes of its own files, and the relay does not (fs/mount/base/caller.h).
+    quorumctl gets the capabilities again at its start."""
     version_3 = 0x20080522
     assert ctypes.CDLL(None).capset(struct.pack('Ii', version_3, 0), bytes(24)) == 0
 

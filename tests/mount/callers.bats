@@ -2,8 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # inner shells expand these
 #
-# Who is calling, on the ways beside the kernel (docs/internals/replica.md, "Callers of a mount"). SEED=n tries another
-# random tree.
+# Who is calling, on the ways beside the kernel (fs/mount/base/caller.h). SEED=n tries another random tree.
 
 load ../lib/mounts
 

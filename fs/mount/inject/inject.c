@@ -2,6 +2,9 @@
  *
  * The queue of injection operations, and the table of names that they will change.
  *
+ * An operation that is dropped is logged as event_lost. That happens above INJECT_QUEUE_MAX, for example, or if programs
+ * look up a new directory without a pause.
+ *
  * Invariant 1: the queue is in commit order. An operation starts when no older queued operation shares a node or a
  * directory with it.
  * Invariant 2: a queued operation holds references to its inodes, so their numbers stay valid.

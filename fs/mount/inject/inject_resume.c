@@ -4,6 +4,10 @@
  * inject_source). The reclaim has already brought the caches up to date, so the missed events serve only the watchers.
  * If the replica no longer has those events, the watchers are told to rescan. On a mirror they first get the difference.
  *
+ * The mount logs events_missed if the replica no longer remembers the changes (RECENT_CHANGES_MAX, and none from before its
+ * start). It also does so if the connection broke during a write to `.quorumfs/ctl` or during the end of a lifetime, and if
+ * the tree or the mounted directory was replaced.
+ *
  * Invariant: each change is injected from one source. Pushed events count only while LIVE. They arrive in one stream
  * with the feed, so once the feed has reached the newest zxid seen, it has delivered all that were ignored.
  */

@@ -2,6 +2,9 @@
  *
  * Fetches what a copy lacks: listings, data and extended attributes. The tree can be ahead of the copy. If an answer
  * shows that the wanted version is gone, the copy moves on to the replica's state, by the events in the backlog.
+ *
+ * A file above 1 MiB is left out if it is rewritten in place faster than the network can carry it. A smaller one can be left
+ * out if the changes during one fetch exceed the replica's RECENT_DATA_BYTES_MAX.
  */
 #pragma once
 

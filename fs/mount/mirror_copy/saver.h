@@ -2,6 +2,9 @@
  *
  * Keeps the file of a mirror up to date, and loads it at the start. It decides when to save, and reports the result in
  * mount->mirror_status. A failure only stops the saving.
+ *
+ * A save writes the changed directories, and the changed pieces of each file. The saved copy is up to a second behind, or
+ * 10 s while a new file is being written.
  */
 #pragma once
 

@@ -5,9 +5,9 @@
  * A `problem` gets one line with the file, the line number and the remedy. It never has a value, which may be a secret.
  *
  * A line may begin with "export", as in a file for the shell. The lines of a quoted value keep their indentation, and end
- * with LF. A line that begins with "escaped" has \xNN for any byte but NUL, \n and \\. These lines are mistakes: an empty
- * value or wrapped base64 without quotes, a "[" inside a section's name, and among secrets a line such as "Zw==". Write NAME
- * = '=' for the value "=".
+ * with LF. A line that begins with "escaped" may have \n, \\, and \xNN for any byte but NUL. These lines are mistakes: an
+ * empty value or wrapped base64 without quotes, a "[" inside a section's name, and among secrets a line such as "Zw==".
+ * Write NAME = '=' for the value "=".
  *
  * The values of a .qvalues or of a host's file that is closed to others count as secrets too.
  */

@@ -4,7 +4,7 @@
  * block, and fail with ERR_IO.
  *
  * Of git's variables, only GIT_CONFIG_GLOBAL, GIT_CONFIG_SYSTEM and GIT_CONFIG_NOSYSTEM apply, and only in the user's own
- * clone. So .git/info/exclude and the user's global list of ignored names count. git gets two minutes.
+ * clone. .git/info/exclude and the user's global list of ignored names count too. git gets two minutes.
  */
 #pragma once
 

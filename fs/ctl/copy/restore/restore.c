@@ -6,6 +6,10 @@
  * The copy is built in a staging directory (server/tree/ops/subtree.c) and then renamed into place. If the copy
  * replaces a node, the old node moves into the staging directory. The ensemble removes the staging directory when our
  * session ends, so nothing is left behind even if this command is killed.
+ *
+ * Data, modes, owners, times, ACLs, attributes, quotas, lifetimes, versions and hard links are restored. Zxids and change
+ * times are new. With --replace, sequential names continue after those of the target, and a replaced file gets a higher
+ * version, so that its watches report an edit. In a directory, both need a target that can be read (carry_over).
  */
 #include <string.h>
 

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * quorumctl restore --into: writes a node of a snapshot into a local directory, as a mount would show it. Needs no replica.
+ *
+ * A directory's data becomes its file .znode-data. The children of the root go into the target itself, and a new target gets
+ * the mode 700. A node without its owner loses its set-ID bits, and one without its ACL is closed to all but its owner. What
+ * was written before an error stays.
  */
 #pragma once
 

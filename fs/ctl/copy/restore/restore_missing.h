@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * quorumctl restore --missing FILE: brings back the names of a snapshot that the ensemble lacks, and changes no other.
+ *
+ * The target may be the root, or have a history. A directory that exists stays as it is, with a warning if it lacks the
+ * snapshot's history.
  */
 #pragma once
 

@@ -2,6 +2,9 @@
  *
  * Makes the staging directories (server/tree/ops/subtree.c) in which a restore builds its copy of a snapshot. The ensemble
  * removes them when the session ends.
+ *
+ * Such a directory is named .quorumctl-restore-NUMBER. It lies in the nearest ancestor with a quota or a history setting, or
+ * else in the root.
  */
 #pragma once
 
