@@ -218,8 +218,8 @@ SHELL
     kill "${OTHERS[-1]}"
     # The count is 0 if every kill coincided with a restart by SIGHUP.
     before=$(grep -c event=mount_again "$T/c.log") || true
-    wait_for 10 kill_server c
-    pauses() { [ "$(grep -c event=mount_again "$T/c.log")" -gt "$before" ]; }
+    # The last SIGHUP can still cause such a restart, so the kill is repeated until it counts.
+    pauses() { [ "$(grep -c event=mount_again "$T/c.log")" -gt "$before" ] || { kill_server c; false; }; }
     wait_for 10 pauses
     kill "${HOLDERS[c]}"
     wait "${HOLDERS[c]}" || true
