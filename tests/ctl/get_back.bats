@@ -220,6 +220,31 @@ undoes_only_removals()
     cd /
 }
 
+@test "--missing --at needs no lookup for each directory above a removed name" {
+    reads() { curl -sSf "http://${HTTP[1]}/metrics" | sed -n 's/^quorumfs_reads_total //p'; }
+    give_http_ports 1
+    start_ensemble 1
+    local path='' names=()
+    for _ in {1..50}; do
+        path+=/sub
+        mkdir -p "$T/local$path"
+        echo old >"$T/local$path/file"
+        names=("/d$path/file" "/d$path" "${names[@]}")
+    done
+    q history --create /d
+    q put -r "$T/local" /d >/dev/null
+    before=$(applied 1)
+    q set "${names[0]}" new
+    q rm "${names[@]}"
+    count=$(reads)
+    q restore --missing --at "$before" /d >/dev/null
+    count=$(($(reads) - count))
+    echo "$count reads for ${#names[@]} names"
+    [ "$count" -gt 0 ]
+    [ "$count" -le $((5 * ${#names[@]})) ]
+    prints new q get "${names[0]}"
+}
+
 @test "log shows an rm -r as one line, whose point restores it" {
     start
     rm -r "$D/gone"

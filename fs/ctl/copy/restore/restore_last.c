@@ -8,12 +8,16 @@
  *     zxid 30   d is renamed to e             so d/a comes back as it was at zxid 29
  *     zxid 40   e/a is edited                 perhaps in a closed directory, so that must not come back
  *
+ * `rm -r` gives each directory above a name a newer end than the name's own. So a name waits for the search of its
+ * directory, and skips the ends at which that directory was missing or empty. Otherwise it would need a lookup for each level.
+ *
  * Paths count, not nodes. So the log is read without journal.h, which follows a renamed directory.
  */
 #include "fs/ctl/copy/restore/restore_last.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/node/posix_acl.h"
 #include "fs/ctl/copy/plan/plan_match.h"
@@ -29,6 +33,8 @@ struct end {
 /* The state of the search for one name of the past. */
 struct name {
     struct end end; /* the one that was tried last */
+    /* This name had no children at its own newer ends, or at those of the directories above it. Valid once it is not sought. */
+    uint64_t children_zxid_max;
     bool is_missing;
     bool is_sought; /* its last state is not found yet */
     size_t newest;  /* of the names with the same node and state, the one that has ended last */
@@ -129,8 +135,9 @@ static enum err read_log(struct search *search)
 
 /* ---- the last states ---- */
 
-/* Replaces *end by the next older end of search->path or of a directory above it. Its zxid is 0 if there is none. */
-static void find_older_end(struct search *search, struct end *end)
+/* Replaces *end by the next older end of search->path, or of a directory above it up to above_zxid_max. Its zxid is 0 if there
+ * is none. */
+static void find_older_end(struct search *search, uint64_t above_zxid_max, struct end *end)
 {
     const struct buffer *path = &search->path;
     const struct buffer *key = &search->key;
@@ -141,7 +148,8 @@ static void find_older_end(struct search *search, struct end *end)
         if (len != path->len && path->data[len] != '/') {
             continue;
         }
-        make_key(search, wire_bytes(path->data, len), zxid_max);
+        make_key(search, wire_bytes(path->data, len),
+                 len == path->len ? zxid_max : MIN(zxid_max, above_zxid_max));
         const struct omap_entry *found = omap_seek(search->ends, key->data, key->len);
         if (found != NULL && found->key_len == key->len &&
             memcmp(found->key, key->data, len + 1) == 0 &&
@@ -192,7 +200,11 @@ static enum err take_state(void *arg, size_t index, enum err err, const Wire__An
 {
     struct search *search = arg;
     struct subtree_node *node = &search->past->nodes[index];
+    struct name *name = &search->names[index];
 
+    if (err == ERR_OK && answer->attr != NULL && answer->attr->children != 0) {
+        name->children_zxid_max = MAX(name->children_zxid_max, name->end.zxid);
+    }
     if (err == ERR_NO_NODE || err == ERR_NOT_DIR || err == ERR_NO_HISTORY ||
         (err == ERR_OK && (answer->attr == NULL || !is_later_state(node, answer->attr)))) {
         return ERR_OK;
@@ -200,32 +212,36 @@ static enum err take_state(void *arg, size_t index, enum err err, const Wire__An
     if (err != ERR_OK) {
         return blame(search, index, err);
     }
-    search->names[index].is_sought = false;
+    name->is_sought = false;
+    /* The older ends are not tried for this name. */
+    name->children_zxid_max = MAX(name->children_zxid_max, name->end.zxid - 1);
     take_attr(node, answer->attr);
     free(node->source);
     node->source = NULL;
     node->source = xstrdup(subtree_source(search->past, node, &search->past->path));
-    node->source_zxid = search->names[index].end.state_zxid;
+    node->source_zxid = name->end.state_zxid;
     if (node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
         node->target = xmemdup(answer->data.data, answer->data.len);
     }
     return ERR_OK;
 }
 
-/* Looks each sought name up just before its next older end. */
+/* Looks each sought name up just before its next older end, unless its directory is still sought. */
 static enum err try_older_ends(struct search *search, bool *out_is_any)
 {
+    static const struct name above_top = {.children_zxid_max = UINT64_MAX};
     struct subtree *past = search->past;
     struct pipeline pipeline = {.ctl = past->ctl, .take = take_state, .arg = search};
 
     *out_is_any = false;
     for (size_t i = 0; pipeline.err == ERR_OK && i < past->count; i++) {
         struct name *name = &search->names[i];
-        if (!name->is_sought) {
+        const struct name *dir = i != 0 ? &search->names[past->nodes[i].parent] : &above_top;
+        if (!name->is_sought || dir->is_sought) {
             continue;
         }
         subtree_join(past->top, past->nodes[i].path, &search->path);
-        find_older_end(search, &name->end);
+        find_older_end(search, dir->children_zxid_max, &name->end);
         if (name->end.zxid == 0) {
             name->is_sought = false;
         } else {
@@ -413,6 +429,7 @@ static enum err run(struct search *search, const struct subtree *today)
     for (size_t i = 0; i < past->count; i++) {
         bool is_missing = subtree_find(today, past->nodes[i].path) == SUBTREE_NONE;
         search->names[i] = (struct name){.end.zxid = is_missing ? UINT64_MAX : 0,
+                                         .children_zxid_max = is_missing ? 0 : UINT64_MAX,
                                          .is_missing = is_missing,
                                          .is_sought = is_missing};
         past->nodes[i].has_other_name = false;
