@@ -10,6 +10,7 @@
  *              promises again
  *
  * With --mirrors 1, each client holds a subtree promise on the root instead of a promise on the file.
+ * With --lapse-after MS, the sessions have that timeout and may lapse, and the step `told` is left out.
  */
 #include <err.h>
 #include <inttypes.h>
@@ -53,7 +54,8 @@ static struct {
     char *server[SERVERS]; /* their addresses */
     const struct tls_psk *key;
     uint64_t count;
-    uint64_t mirrors; /* 0 or 1 */
+    uint64_t mirrors;        /* 0 or 1 */
+    uint64_t lapse_after_ms; /* 0: no session lapses */
     struct mount mounts[MOUNTS_MAX];
     uint64_t file;       /* ino */
     uint64_t answer_ino; /* of the newest answer with a node */
@@ -170,8 +172,13 @@ static void connect_one(size_t number)
     char *const *server = bench.server;
     char *const orders[][SERVERS] = {{server[0], server[1], server[2]},
                                      {server[0], server[2], server[1]}};
-    struct client_options options = {
-        .key = bench.key, .promises = true, .event = on_event, .state = on_state, .arg = mount};
+    struct client_options options = {.key = bench.key,
+                                     .promises = true,
+                                     .may_lapse = bench.lapse_after_ms != 0,
+                                     .timeout_ms = (uint32_t)bench.lapse_after_ms,
+                                     .event = on_event,
+                                     .state = on_state,
+                                     .arg = mount};
 
     mount->group = &bench.groups[number / IN_LOOP_MAX];
     mount->group->due_ns = 0;
@@ -297,15 +304,19 @@ static void come_back(void)
 int main(int argc, char **argv)
 {
     static const char usage[] =
-        "Usage: bench_mounts --server ADDR,ADDR,ADDR --key FILE [--mounts N] [--mirrors 0|1]\n";
-    static void (*const steps[])(void) = {open_all, change, come_back};
+        "Usage: bench_mounts --server ADDR,ADDR,ADDR --key FILE [--mounts N] [--mirrors 0|1]\n"
+        "                    [--lapse-after MS]\n";
+    static void (*const usual_steps[])(void) = {open_all, change, come_back, NULL};
+    static void (*const lapse_steps[])(void) = {open_all, come_back, NULL};
     char *servers = NULL;
     char *key = NULL;
-    const struct load_option options[] = {{"server", .text = &servers},
-                                          {"key", .text = &key},
-                                          {"mounts", .number = &bench.count, 2, MOUNTS_MAX},
-                                          {"mirrors", .number = &bench.mirrors, 0, 1},
-                                          {0}};
+    const struct load_option options[] = {
+        {"server", .text = &servers},
+        {"key", .text = &key},
+        {"mounts", .number = &bench.count, 2, MOUNTS_MAX},
+        {"mirrors", .number = &bench.mirrors, 0, 1},
+        {"lapse-after", .number = &bench.lapse_after_ms, 0, SESSION_TIMEOUT_MS_MAX},
+        {0}};
 
     bench.count = 1000;
     (void)load_options(argc, argv, options, 0, usage);
@@ -321,7 +332,8 @@ int main(int argc, char **argv)
         bench.wakes[i + 1] =
             (struct pollfd){.fd = uv_backend_fd(&bench.groups[i].loop), .events = POLLIN};
     }
-    for (uint64_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+    void (*const *steps)(void) = bench.lapse_after_ms != 0 ? lapse_steps : usual_steps;
+    for (uint64_t i = 0; steps[i] != NULL; i++) {
         /* Keep the clients pinging while waiting for the next input line. */
         while (bench.lines < i) {
             iteration();
