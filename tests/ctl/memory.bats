@@ -21,6 +21,17 @@ short_of_memory() { echo "env LD_PRELOAD=$T/no_memory.so NO_MEMORY=$T/armed"; }
 arm() { ln -sfn "$1" "$T/armed"; }
 has_fired() { [ ! -L "$T/armed" ]; }
 
+# create_until_fired NAME: creates nodes until an allocation has failed, and one more.
+create_until_fired()
+{
+    local i is_last=''
+    for ((i = 0; ; i++)); do
+        ! has_fired || is_last=yes
+        ctl 1 --timeout 60 create "/$1-$i" "$1-$i" >>"$T/acknowledged" || return
+        [ -z "$is_last" ] || return 0
+    done
+}
+
 # scene NAME: runs that function of memory.py.
 scene() { T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../lib python3 -BS "$BATS_TEST_DIRNAME/memory.py" "$1"; }
 
@@ -40,20 +51,16 @@ scene() { T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../lib python3 -BS "$BATS_TEST_DIRN
 }
 
 @test "a replica without memory ends, and restarts with each acknowledged change" {
-    local nth writer
-    export T
-    PREFIX=short_of_memory
+    local nth writer ends=0
+    export PREFIX=short_of_memory
     start_ensemble 1
     for nth in $(seq 1 "${STEP:=4}" 60); do
         arm "$nth"
-        in_background bash -c 'for ((i = 0; i == 0 || ! fired; i++)); do
-            [ -L "$T/armed" ] || fired=1
-            quorumctl --server "unix:$T/1/sock" --timeout 60 create "/$0-$i" "$0-$i" >>"$T/acknowledged" || exit
-        done' "$nth"
+        in_background create_until_fired "$nth"
         writer=$!
         exits_with 134 1
         has_fired
-        tail -n 1 "$T/1/log" | grep -F event=out_of_memory
+        prints $((++ends)) grep -c event=out_of_memory "$T/1/log"
         revive 1
         wait "$writer"
     done

@@ -84,7 +84,8 @@ def reading():
                 assert (result.returncode, result.stdout) == (right.returncode, right.stdout), (nth, result)
                 return
             assert names_the_cause(result), (nth, result)
-            if command.startswith('--json'):
+            has_read_options = result.stderr != 'quorumctl: out of memory\n'
+            if command.startswith('--json') and has_read_options:
                 assert json.loads(result.stdout[result.stdout.rindex('{'):])['error'] == 'MEMORY', (nth, result)
 
         each_allocation(scene)
