@@ -135,9 +135,12 @@ const Wire__Rollout *rollout_table_find(const struct rollout_table *table, Proto
 {
     Wire__Rollout wanted = {.path = path};
     const Wire__Rollout *key = &wanted;
+
+    if (table->row_count == 0) {
+        return NULL; /* An unread table has no array, which bsearch does not allow. */
+    }
     Wire__Rollout **found =
         bsearch(&key, table->rows, table->row_count, sizeof(Wire__Rollout *), compare_rows);
-
     return found != NULL ? *found : NULL;
 }
 
