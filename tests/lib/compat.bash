@@ -24,5 +24,8 @@ dump_tree()
     [ ! -d "$T/a/past" ] || dump_past
 }
 
+# Prints a path of the tree above PATH_MAX.
+deep_path() { printf '/deep' && printf '/%0250d' {1..20}; }
+
 # first_try PATH [SESSION PASSWORD]: see first_try.py.
 first_try() { timeout 60 python3 -IBS "${BASH_SOURCE[0]%/*}/../cluster/compat/first_try.py" "$T/1/sock" "$@"; }

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Implements `make compat-folder`, as root: writes levelN.tar.xz, levelN.snapshot and levelN.listing.xz for the feature level of this
+# Implements `make compat-folder`, as root: writes levelN.tar.xz, two snapshots and levelN.listing.xz for the feature level of this
 # build (compat.bats). The replica restarts once and is killed at the end, so that some nodes are in its store and
 # others only in its log. When a release stores something new, add an example of it here.
 set -euo pipefail
@@ -11,6 +11,8 @@ cd "$(dirname "$0")/../../.."
 . tests/lib/ensemble.bash
 # shellcheck source=tests/lib/compat.bash
 . tests/lib/compat.bash
+# shellcheck source=tests/lib/cut.bash
+. tests/lib/cut.bash
 
 # bytes COUNT: prints bytes that compress well, but differ from chunk to chunk.
 bytes() { python3 -c "print(''.join(f'{n:04999}\n' for n in range($1 // 5000)), end='')"; }
@@ -181,6 +183,26 @@ watch_as_bystander()
     wait_for 20 ctl 1 rollout status --hosts 1 /read
 }
 
+# lapse_session NAME: leaves the lapsed session of a host whose mount has died, with its locks on /lapsed/NAME.
+lapse_session()
+{
+    local processes
+    OPTIONS="-o session_timeout=5,name=$1" mount_tree "$1" 1
+    mkdir -p "$T/$1/lapsed"
+    hold "$T/$1/lapsed/$1"
+    mapfile -t processes < <(pgrep -P "${HOLDERS[$1]}")
+    kill -KILL "${HOLDERS[$1]}" "${processes[@]}"
+    wait_for 30 locks_are "/lapsed/$1" lapsed
+}
+
+# Leaves a file of O_EXCL that a lock has made persistent, and a path above PATH_MAX.
+make_kept_files()
+{
+    # shellcheck disable=SC2016 # for the inner shell
+    setsid -w sh -Cec 'exec 3>"$0"; flock 3' "$T/a/locks/kept"
+    ctl 1 create --parents "$(deep_path)" deep
+}
+
 # rollout_shows PATH FILTER
 rollout_shows() { { ctl 1 --json rollout status "$1" || true; } | jq -en "input | $2"; }
 
@@ -215,6 +237,7 @@ make_files
 make_nodes >/dev/null
 mkdir "$T/a/kept"
 expire_session in-store
+lapse_session in-store
 deploy v1 >/dev/null
 ctl 1 verify >/dev/null
 stop_replica 1
@@ -233,13 +256,16 @@ change_files
 leave_open open-in-log
 make_limited_files >/dev/null
 watch_as_bystander >/dev/null
+make_kept_files >/dev/null
 expire_session in-log
+lapse_session in-log
 sync "$T/a"
 dump_tree extended >"$T/listing"
 ctl 1 snapshot save --with-keys - >"$name.snapshot"
+ctl 1 snapshot save - >"$name-no-keys.snapshot"
 kill_replica 1
 
 xz -9e <"$T/listing" >"$name.listing.xz"
 tar -C "$T/1" -c --sparse data | xz -9e >"$name.tar.xz"
 BATS_TEST_COMPLETED=1
-echo "Wrote $name.tar.xz with its snapshot and its listing. Add a test to tests/cluster/compat.bats."
+echo "Wrote $name.tar.xz with its snapshots and its listing. Add a test to tests/cluster/compat.bats."
