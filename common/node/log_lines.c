@@ -12,6 +12,8 @@
  *      path.
  *   2. A line covers at most one non-empty version of a file. So the output shows a separate zxid for every version,
  *      except for the versions of temporary files.
+ *
+ * The steps of one save are at most PAUSE_MAX_NS apart. Those of a writer that is hidden from the user's key are not merged.
  */
 #include "common/node/log_lines.h"
 

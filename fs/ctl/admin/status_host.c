@@ -2,6 +2,8 @@
  *
  * A thread asks each mount, and is left behind if the mount is frozen. A mount that refuses the caller or is too old to
  * answer is left out.
+ *
+ * The list of waiting calls has at most ROWS_SHOWN lines, and counts the rest.
  */
 #include "fs/ctl/admin/status_host.h"
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * quorumctl top: shows which clients cause the load. Polls the sessions and prints the rates of their counters.
+ *
+ * The replica hides a session's most changed directory from users who cannot reach it, and from keys for one directory.
  */
 #include <poll.h>
 #include <stdlib.h>

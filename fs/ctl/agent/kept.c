@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * See kept.h. Nothing here is synced: hashes reveal damage, and the history still has a state that is so young.
+ *
+ * The copy for a rollback has new times. If the kept state is missing, the driver takes that version from the history, and
+ * the check runs again.
  */
 #include "fs/ctl/agent/kept.h"
 

@@ -3,6 +3,9 @@
  * Invariant 1: at <= end <= text.len.
  * Invariant 2: no part of a line is ever given as a line, also after a failure. So a write fails if it continues a line
  * that was dropped, or repeats the end of one. The latter happens after EINTR, and when the kernel has split a write.
+ *
+ * A first write without a newline is short below CTL_FULL_WRITE_BYTES. A last line without a newline does not run if its
+ * writer was killed. A CR before the newline, a byte order mark and blank lines are ignored.
  */
 #include "fs/mount/control/ctl_input.h"
 

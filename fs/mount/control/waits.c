@@ -12,6 +12,9 @@
  * the oldest. `more` counts the calls whose rows did not fit.
  *
  * The mount cannot list a call that waits in the kernel behind another one, as for the lock of a directory.
+ *
+ * The list is an attribute of the root, because a waiting change can keep that directory locked, so that `.quorumfs` cannot
+ * be looked up. Only root gets the processes of other users. The format may change.
  */
 #include "fs/mount/control/waits.h"
 

@@ -5,6 +5,9 @@
  * - It is taken with pidfd_getfd(2). An open through /proc would have root's rights, even if the job could only read it.
  * - The writer has the job's user and no capabilities, because quotas and files in /proc judge the caller of write(2).
  * - Only the writer ever has the descriptor, because a write and even a close can block for ever.
+ *
+ * So a job gets no line before Linux 5.6, if the mount may not trace it, or if the write would block. Nor does it get one if
+ * its standard error is a file in a quorumfs mount, or if the kernel kills it.
  */
 #include "fs/mount/jobs/stop_notice.h"
 

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Sends SIGHUP to supervisors. A supervisor can switch only if it has the FUSE device open.
+ *
+ * A mount whose binary has been removed needs a restart, so the command exits with 1. Without a pid, it looks for those only
+ * in /usr/bin and /usr/local/bin, because other paths are private installations.
  */
 #include "fs/mount/life/ask_reload.h"
 

@@ -8,6 +8,9 @@
  *
  * So one clone with the umask 027 would close every name for good. Its top shows that umask, and so does that of `mktemp -d`.
  * But a name in such a source may also be closed on purpose. A deploy cannot tell which, so it fails.
+ *
+ * A --private that matches no file is an error if it is empty, has a comma, or nearly matches a file that would become
+ * public, as `*.kye` does. Any other one gives a warning.
  */
 #include "fs/ctl/copy/put/put_modes.h"
 

@@ -2,6 +2,10 @@
  *
  * See put_secrets.h. The guard compares keys, not files: a public file may get another key, and a public key may move to
  * another file.
+ *
+ * A --public that covers files which git ignores may be meant only for those, so it admits a key only if it selects by the
+ * key's own name, as `*.pem` does. A deploy also fails if it would let others into an excluded directory, whose files it has
+ * not listed, unless --public names that directory.
  */
 #include "fs/ctl/copy/put/put_secrets.h"
 

@@ -10,6 +10,9 @@
  * Data, modes, owners, times, ACLs, attributes, quotas, lifetimes, versions and hard links are restored. Zxids and change
  * times are new. With --replace, sequential names continue after those of the target, and a replaced file gets a higher
  * version, so that its watches report an edit. In a directory, both need a target that can be read (carry_over).
+ *
+ * If the target has too many nodes to read, or keeps changing, its secrets are removed with a warning. The command fails
+ * instead if the snapshot has secrets there.
  */
 #include <string.h>
 

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * See restore_parts.h.
+ *
+ * A deploy leaves out a file that did not exist before its first part. Until a deploy that goes back has restored the tree, its
+ * hosts stay on the failed version.
  */
 #include "fs/ctl/copy/restore/restore_parts.h"
 

@@ -5,6 +5,8 @@
  * Invariants:
  *   1. The runner keeps all signals blocked, so it runs none of quorumctl's handlers.
  *   2. Once the shell exists, the runner has no descriptor. So it keeps no lock or connection of a killed quorumctl.
+ *
+ * The runner has the process name quorum-runner.
  */
 #include "fs/ctl/core/local/runner.h"
 

@@ -5,6 +5,9 @@
  * That lock is the only exclusion, but waiting deploys poll for it. So each first waits for a fair lock on the path's node,
  * and holds it until its session ends. The lock covers one byte that no file has, so `quorumctl lock` on the same path does
  * not conflict with it.
+ *
+ * With -w, a deploy gives each stage or batch of an earlier deploy that time plus KILLED_MS, counted from the end of its
+ * bake or pause.
  */
 #include <string.h>
 #include <sys/param.h>
