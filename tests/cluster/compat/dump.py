@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # dump.py MOUNT [extended]: prints all user data, a block for each node, in the order of the names.
-# `extended` adds links, devices, POSIX ACLs and the attributes of root. The paths below /deep are too long for Linux.
+# `extended` adds links, devices, POSIX ACLs and the attributes of root.
 import hashlib
 import os
 import re
@@ -9,6 +9,9 @@ import stat
 import subprocess
 import sys
 import time
+
+# The paths below /deep are too long for Linux, and the fences below /lapsed end with their locks.
+LEFT_OUT = ('./zookeeper', './deep', './lapsed')
 
 
 def time_of(status):
@@ -59,7 +62,7 @@ def main():
     os.chdir(sys.argv[1])
     paths = ['.']
     for folder, folders, files in os.walk('.'):
-        folders[:] = [name for name in folders if f'{folder}/{name}' not in ('./zookeeper', './deep')]
+        folders[:] = [name for name in folders if f'{folder}/{name}' not in LEFT_OUT]
         paths += [f'{folder}/{name}' for name in folders + files]
     for path in sorted(paths, key=os.fsencode):
         print(*blocks(path), *(extended(path) if sys.argv[2:] == ['extended'] else ()), sep='\n')
