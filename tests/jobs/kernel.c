@@ -149,6 +149,7 @@ static bool run_step(struct proc *proc)
         proc->group = proc->session = proc->pid;
         proc->is_daemon = proc->parent == INIT_PID;
         proc->grouped_us = world.now_us;
+        rules_note_session(proc);
         trace("%d leads a session", proc->pid);
         break;
     case OP_FORK:

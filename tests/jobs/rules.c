@@ -108,8 +108,9 @@ void rules_check_signal(const struct proc *proc, int number)
     FOR_EACH_PROC(each) /* Parents come first. */
     {
         bool is_first = world.is_family ? each->pid == world.script : each->group == world.group;
+        bool stays_paused = each->is_paused && (world.is_family || !is_in_daemon(each));
         each->is_in_reach = each->state == PROC_RUNS &&
-                            (is_first || each->is_paused || world.procs[each->parent].is_in_reach);
+                            (is_first || stays_paused || world.procs[each->parent].is_in_reach);
     }
 }
 
@@ -120,6 +121,14 @@ void rules_check_pause(struct proc *proc)
     }
     /* A worker that turns out to be a daemon goes on. */
     proc->is_in_reach |= world.is_family || proc->session == world.session;
+}
+
+/* A pause that is over does not keep a worker from detaching. */
+void rules_note_session(struct proc *proc)
+{
+    if (!world.is_family && !world.is_signalled) {
+        proc->is_in_reach = false;
+    }
 }
 
 void rules_check_expiry(const struct proc *wrapper, bool signal_waits)

@@ -227,6 +227,8 @@ bool rules_check_work(const struct proc *proc);
 /* Call before the supervisor's signal takes effect. */
 void rules_check_signal(const struct proc *proc, int number);
 void rules_check_pause(struct proc *proc);
+/* Call when the process has begun a session. */
+void rules_note_session(struct proc *proc);
 /* Call when a wrapper has signalled its paused child. */
 void rules_check_expiry(const struct proc *wrapper, bool signal_waits);
 /* Returns true once the run is over, and has its verdict. */
