@@ -3,7 +3,7 @@
 #
 #   image.sh FOLDER
 #
-# Makes what vm.sh needs to boot a Debian 12: a disk, the kernels 6.1 and 6.12 with their initramfs, and a new key for ssh.
+# Makes what vm.bash needs to boot a Debian 12: a disk, the kernels 6.1 and 6.12 with their initramfs, and a new key for ssh.
 # It does nothing if this version of the script has made FOLDER already. Needs root.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
@@ -12,7 +12,7 @@ new=$folder.new root=$folder.new/root
 ! cmp -s "$0" "$folder/image.sh" || exit 0
 
 PACKAGES="linux-image-amd64 linux-image-6.12-amd64 initramfs-tools lz4 systemd-sysv udev dbus libpam-systemd ifupdown iproute2
-    netbase e2fsprogs procps openssh-server cron nginx-light curl fuse3 python3-minimal nfs-kernel-server docker.io busybox-static"
+    netbase e2fsprogs procps openssh-server cron nginx-light curl fuse3 python3 inotify-tools nfs-kernel-server docker.io busybox-static"
 
 install_debian()
 {

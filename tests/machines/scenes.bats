@@ -4,42 +4,372 @@
 # What only separate machines can show: power cuts, boots, shutdowns, a lack of memory and a pause. Some scenes run on NFS beside
 # quorumfs. Each is judged by what its programs have logged. Started by run.sh.
 #
-# shellcheck disable=SC2016 # commands for other shells
+# shellcheck disable=SC2016,SC2154 # commands for other shells, variables of the libraries
 
 load site
+load programs
 
-count_of() { log_of "$1" | grep -c "^$2 " || true; }
-has_count() { (($(count_of "$1" "$2") >= $3)); }
+# ---- on both systems ----
 
-# lacking FILE: prints the lines of the standard input that the file lacks.
-lacking() { grep -vxFf "$1" || true; }
-
-# accepted MACHINE NAME: prints the lines that server.py has written without an error.
-accepted() { log_of "$1" | awk -v name="$2" '$1 == name && $2 == "wrote" { print $3 }'; }
-
-# is_stored SYSTEM FILE LINE
-is_stored() { stored "$1" "$2" | grep -x "$3"; }
-
-# end_server MACHINE NAME SYSTEM FILE: stops a server.py that writes again, and puts the lines that the file lacks into $VMS/lost.
-end_server()
+# appends_from_two_hosts SYSTEM: each appends 50 lines to a file that it opens for each line, and to one that it keeps open.
+appends_from_two_hosts()
 {
-    await has_count "$1" "$2 wrote" $(($(count_of "$1" "$2 wrote") + 10))
-    at "$1" "systemctl stop $2"
-    await is_stored "$3" "$4" "$(accepted "$1" "$2" | tail -n 1)"
-    stored "$3" "$4" >"$VMS/stored"
-    sort --check --numeric-sort --unique "$VMS/stored"
-    accepted "$1" "$2" | lacking "$VMS/stored" >"$VMS/lost"
-    note "$3: $(count_of "$1" "$2 wrote") lines accepted, $(wc -l <"$VMS/lost") of them lost; $(count_of "$1" "$2 failed") refused"
+    local machine file pid pids=()
+    for machine in host2 web1; do
+        at "$machine" "cd ${MOUNT[$1]}
+            for i in {1..50}; do echo $machine \$i >>reopened; echo $machine \$i >&4; sleep 0.1; done 4>>open # pace" &
+        pids+=($!)
+    done
+    for pid in "${pids[@]}"; do wait "$pid"; done
+    printf '%s\n' {host2,web1}\ {1..50} | sort >"$VMS/written"
+    for file in reopened open; do
+        stored "$1" "$file" | tr -d '\0' | sort >"$VMS/stored"
+        note "$1: the $file file lacks $(lacking "$VMS/stored" <"$VMS/written" | wc -l) of 100 appended lines"
+        [ "$1" = NFS ] || cmp "$VMS/written" "$VMS/stored"
+    done
 }
 
-# has_saved MACHINE NAME SYSTEM PREFIX: all that saver.sh has written is stored, and it has met no error.
-has_saved()
+# reads_during_rewrites SYSTEM: host2 reads a file while web1 rewrites it ten times.
+reads_during_rewrites()
 {
-    local found
-    found=$(stored "$3" "${4:-}$2.journal" && stored "$3" "${4:-}$2.state") || true
-    note "$3 has of $2 on $1: ${found//$'\n'/ }"
-    [[ ${found//$'\n'/ } =~ ^first\ last\ (first\ )?saved$ ]] && has_said "$1" "$2 has saved"
+    local file=${MOUNT[$1]}/report found
+    at host2 "printf 'begin\nend 0\n' >$file"
+    at host2 "until text=\$(<$file); [[ \$text == *'end 10' ]]; do
+            case \$text in '') echo empty ;; begin?end*) echo whole ;; *) echo half ;; esac
+            sleep 0.1 # pace
+        done" >"$VMS/reads" &
+    at web1 "for i in {1..10}; do { echo begin; sleep 0.5; echo end \$i; } >$file; sleep 0.5; done # pace"
+    wait $!
+    found=$(sort "$VMS/reads" | uniq -c | xargs)
+    note "$1: the reads during rewrites were $found"
+    [[ $1 == NFS || $found =~ ^[0-9]+\ whole$ ]]
 }
+
+# events_of_another_host SYSTEM: the event of host2's own file shows that its watch works.
+events_of_another_host()
+{
+    local directory=${MOUNT[$1]}/watched
+    start host2 "watch-$1" "mkdir $directory; inotifywait -m -e create --format 'saw %f' $directory 2>&1 | sed -u 's/^/$1 /' >/dev/ttyS1"
+    await has_said host2 "$1 Watches established."
+    at web1 "sync -d /mnt/q; touch $directory/remote"
+    [ "$1" = NFS ] || await has_said host2 "$1 saw remote"
+    at host2 "cat $directory/remote; touch $directory/local"
+    await has_said host2 "$1 saw local"
+    note "$1: inotify reported these files: $(log_of host2 | sed -n "s/^$1 saw //p" | xargs)"
+    [ "$1" = quorumfs ] || not has_said host2 "$1 saw remote"
+}
+
+# fetches_after_close SYSTEM idle|busy plain|sync
+fetches_after_close()
+{
+    local missed
+    missed=$(at web1 "messenger.py send host2 ${MOUNT[$1]}/$2-$3 $3")
+    note "$1: after a close, the $2 host's $3 fetch missed $missed"
+    [ "$1 $3" = 'quorumfs plain' ] || matches "$missed" '0 of 30 new files and 0 of 30 rewrites'
+}
+
+@test "two hosts keep each other's appends, see whole rewrites and get events, and sync -d shows what the other has closed" {
+    begin host1 host2 web1
+    mount_nfs host2 web1
+    start host2 fetcher 'exec messenger.py fetch'
+    await has_said host2 'fetcher listens'
+    for system in "${SYSTEMS[@]}"; do
+        appends_from_two_hosts "$system"
+        reads_during_rewrites "$system"
+        events_of_another_host "$system"
+        fetches_after_close "$system" idle plain
+    done
+    start host2 busy 'while :; do :; done'
+    for system in "${SYSTEMS[@]}"; do fetches_after_close "$system" busy plain; done
+    fetches_after_close quorumfs busy sync
+    at web1 'truncate -s 65M /mnt/nfs/large'
+    fails 1 '*File too large' at web1 'truncate -s 65M /mnt/q/large'
+}
+
+# start_servers REDIRECTION [MACHINE]: runs a server with this output on web1, on both systems, each in a plain unit. The machine
+# gets NFS too.
+start_servers()
+{
+    begin host1 host2 web1
+    mount_nfs web1 "${@:2}"
+    start web1 on-quorumfs "exec server.py on-quorumfs $1/mnt/q/log"
+    start web1 on-nfs "exec server.py on-nfs $1/mnt/nfs/log"
+    await has_count web1 'on-quorumfs wrote' 10
+    await has_count web1 'on-nfs wrote' 10
+}
+
+# trouble_lasts SECONDS: meanwhile the call of another program waits.
+trouble_lasts()
+{
+    start web1 other 'touch /mnt/q/other; echo "touch ends with $?" >/dev/ttyS1'
+    sleep "$1" # duration: of the trouble
+    prints 0 count_of web1 touch
+}
+
+servers_have_lost_nothing()
+{
+    await has_said web1 'touch ends with 0'
+    end_server web1 on-nfs NFS log
+    [ ! -s "$VMS/lost" ]
+    end_server web1 on-quorumfs quorumfs log
+    [ ! -s "$VMS/lost" ]
+    prints 0 count_of web1 'on-quorumfs failed'
+}
+
+@test "server > log, an exit, locked programs and SQLite get no error while all servers are down for three minutes" {
+    start_servers '>'
+    start_lockers
+    for system in "${SYSTEMS[@]}"; do
+        start web1 "exit-$system" "mkfifo /run/exit-$system
+            sh -c 'echo first; echo exit-$system runs >/dev/ttyS1; read -r line </run/exit-$system; echo last' >${MOUNT[$system]}/data
+            echo exit-$system ends with \$? >/dev/ttyS1"
+        await has_said web1 "exit-$system runs"
+    done
+    at host2 'systemctl stop quorumd'
+    at host1 'systemctl stop quorumd nfs-server'
+    at web1 'echo >/run/exit-quorumfs; echo >/run/exit-NFS'
+    trouble_lasts 180
+    prints 0 count_of web1 'exit-.* ends'
+    at host1 'systemctl start --no-block quorumd nfs-server'
+    at host2 'systemctl start quorumd'
+    for system in "${SYSTEMS[@]}"; do
+        await has_said web1 "exit-$system ends with 0"
+        prints $'first\nlast' stored "$system" data
+    done
+    servers_have_lost_nothing
+    lockers_go_on
+}
+
+@test "a host that is cut off until a rival has its lock stops its job before that, and stores each line of server >> log once" {
+    start_servers '>>' host2
+    for system in "${SYSTEMS[@]}"; do
+        start_job "$system"
+        await has_count web1 "job-$system wrote" 1
+        start host2 "rival-$system" "flock ${MOUNT[$system]}/job.lock echo rival-$system has the lock >/dev/ttyS1"
+    done
+    writes_on web1 job-NFS 10
+    prints '' log_of host2
+    cut_off web1
+    began=$SECONDS
+    declare -A steps
+    for system in "${SYSTEMS[@]}"; do
+        await has_said host2 "rival-$system has the lock"
+        steps[$system]=$(count_of web1 "job-$system")
+        note "$system: the rival had the lock after $((SECONDS - began)) s"
+    done
+    trouble_lasts 15
+    note "the cut lasted $((SECONDS - began)) s"
+    reconnect web1
+    servers_have_lost_nothing
+    at web1 'grep -x "lost_sessions 1" /mnt/q/.quorumfs/status'
+    await at web1 '! systemctl is-active job-quorumfs'
+    for system in "${SYSTEMS[@]}"; do
+        steps[$system]=$(($(count_of web1 "job-$system") - ${steps[$system]}))
+        note "$system: the job took ${steps[$system]} steps after it had lost its lock, and is $(at web1 "systemctl is-active job-$system")"
+    done
+    ((steps[quorumfs] == 0 && steps[NFS] > 0))
+}
+
+@test "a daemon with a locked pid file, a job and SQLite survive a cut of three minutes, and the daemon starts after a loss of power" {
+    begin host1 host2 web1
+    mount_nfs web1 host2
+    for system in "${SYSTEMS[@]}"; do start_daemon web1 "$system"; done
+    start_lockers
+    pid=$(at web1 'systemctl show --value -p MainPID daemon-quorumfs')
+    cut_off web1
+    trouble_lasts 180
+    at host1 'quorumctl locks /daemon.pid | grep lapsed'
+    reconnect web1
+    writes_on web1 daemon-quorumfs 10
+    prints "$pid" at web1 'systemctl show --value -p MainPID daemon-quorumfs'
+    at web1 'grep job_resumed <(journalctl -u quorumfs@q); grep -x "lost_sessions 0" /mnt/q/.quorumfs/status'
+    last=$(accepted web1 daemon-quorumfs | tail -n 1)
+    await is_stored quorumfs log "$last"
+    cmp <(stored quorumfs log | head -n "$last") <(seq "$last")
+    lockers_go_on
+    for system in "${SYSTEMS[@]}"; do
+        note "daemon-$system: $(count_of web1 "daemon-$system failed") refused; the longest pause was $(longest_pause web1 "daemon-$system") s"
+        at host2 "! flock -n ${MOUNT[$system]}/job.lock true" || note "$system: the job runs without its lock"
+    done
+    run -9 at host2 'flock -E 9 -n /mnt/q/job.lock true'
+
+    # An emulated boot can outlast the old locks. So the servers' clocks stand still until web1 asks for its mounts.
+    cut_power web1
+    for machine in host1 host2; do freeze "$machine"; done
+    switch_on web1
+    await at web1 'journalctl --boot --unit quorumfs@q | grep event=start_waits'
+    for machine in host1 host2; do thaw "$machine"; done
+    began=$SECONDS
+    for system in "${SYSTEMS[@]}"; do
+        start host2 "try-$system" "exec >/dev/ttyS1
+            until flock -n ${MOUNT[$system]}/job.lock true; do echo try-$system skips a run; sleep 3; done # pace
+            echo try-$system has the lock"
+    done
+    for system in NFS quorumfs; do
+        await has_said host2 "try-$system has the lock"
+        note "$system: another host's flock -n skipped $(count_of host2 "try-$system skips") runs, and had the lock within $((SECONDS - began)) s"
+    done
+    for system in "${SYSTEMS[@]}"; do
+        await has_count web1 "daemon-$system has" 2
+        prints 2 count_of web1 "daemon-$system has its"
+        note_the_boot web1 "$system"
+    done
+    at web1 'systemctl is-active daemon-quorumfs'
+    prints 0 count_of web1 'daemon-quorumfs failed'
+}
+
+@test "writes go on without one server, and a shutdown without all takes under a minute, although a service saves its state in the tree" {
+    begin host1 host2 host3 web1
+    mount_nfs host3
+    start web1 saver 'exec saver.sh far /mnt/q 1'
+    start host3 saver 'exec saver.sh beside /mnt/nfs 1'
+    await has_said web1 'far runs'
+    await has_said host3 'beside runs'
+    cut_power host1
+    began=$SECONDS
+    for system in NFS quorumfs; do
+        start host3 "write-$system" "echo text >${MOUNT[$system]}/file; echo write-$system ends with \$? >/dev/ttyS1"
+    done
+    await has_said host3 'write-quorumfs ends with 0'
+    note "quorumfs: a write had ended $((SECONDS - began)) s after the loss of host1"
+    sleep 15 # duration: for which NFS gets to answer
+    prints 0 count_of host3 write-NFS
+
+    # Each machine shuts down with only one of the mounts.
+    at host3 'systemctl stop write-NFS quorumfs@q quorumd; systemctl reboot'
+    hang_up host3
+    began_on_nfs=$SECONDS
+    cut_power host2
+    await at web1 'grep -x "state no replica" /mnt/q/.quorumfs/status'
+    began=$SECONDS
+    at web1 'systemctl reboot'
+    hang_up web1
+    await grep -a 'reboot: Restarting' "$VMS/web1.console"
+    note "quorumfs: the shutdown took $((SECONDS - began)) s; the service's last words: $(log_of web1 | tail -n 1)"
+    ((SECONDS - began < 60))
+    cut_power web1
+    result='had ended'
+    PATIENCE=$((began_on_nfs + 120 - SECONDS)) await grep -a 'reboot: Restarting' "$VMS/host3.console" || result='had not ended'
+    note "NFS: the shutdown $result after $((SECONDS - began_on_nfs)) s; the service's last words: $(log_of host3 | tail -n 1)"
+}
+
+@test "after a power cut of all hosts, a service after remote-fs.target runs, although the servers return 40 s late" {
+    begin host1 host2 host3 web1
+    # Either mount would hold up the boot for the other, so host3 has only NFS.
+    mount_nfs host3
+    at host3 'systemctl disable --no-reload quorumfs@q'
+    at host1 'echo configured | tee /mnt/q/app.conf >/srv/nfs/app.conf; sync /mnt/q/app.conf /srv/nfs/app.conf'
+    declare -A client=([quorumfs]=web1 [NFS]=host3)
+    for system in "${SYSTEMS[@]}"; do
+        printf '%s\n' '[Unit]' After=remote-fs.target '[Service]' Type=oneshot RemainAfterExit=yes \
+            "ExecStart=grep configured ${MOUNT[$system]}/app.conf" '[Install]' WantedBy=multi-user.target |
+            at "${client[$system]}" 'cat >/etc/systemd/system/app.service; systemctl enable --no-reload app'
+        start_daemon "${client[$system]}" "$system"
+    done
+    cut_power host1 host2 host3 web1
+    # An emulated boot can take longer than the mount waits. So a majority boots first, and the servers get their network late.
+    for machine in host1 host2 host3; do cut_off "$machine"; done
+    boot host1 host2
+    switch_on host3
+    switch_on web1
+    await at web1 'journalctl --boot --unit quorumfs@q | grep event=start_waits'
+    at web1 'begun=$(systemctl show --value -p ExecMainStartTimestampMonotonic quorumfs@q)
+        until (($(cut -d . -f 1 /proc/uptime) >= begun / 1000000 + 40)); do sleep 1; done' # duration: of the servers' delay
+    for machine in host1 host2 host3; do reconnect "$machine"; done
+    for system in "${SYSTEMS[@]}"; do
+        machine=${client[$system]}
+        await has_booted "$machine"
+        await has_count "$machine" "daemon-$system has" 2
+        note "$system: the service is $(at "$machine" 'systemctl is-active app'); $(log_of "$machine" | grep ' has ' | tail -n 1)"
+    done
+    for system in "${SYSTEMS[@]}"; do note_the_boot "${client[$system]}" "$system"; done
+    at web1 'systemctl is-active app'
+    prints 2 count_of web1 'daemon-quorumfs has its'
+}
+
+@test "server > log loses at most 30 s when its host loses power after 100 s" {
+    # lost_seconds NAME SYSTEM: prints the age at the cut of the oldest line that is missing.
+    lost_seconds()
+    {
+        stored "$2" log >"$VMS/stored"
+        seq "$(wc -l <"$VMS/stored")" | cmp - "$VMS/stored" >&2 || return
+        log_of web1 | awk -v name="$1" -v kept="$(wc -l <"$VMS/stored")" '
+            $1 == name { end = $4; if ($3 == kept + 1) oldest = $4 }
+            END { printf "%d", oldest ? end - oldest : 0 }'
+    }
+    begin host1 host2 web1
+    mount_nfs web1
+    start web1 on-quorumfs 'exec server.py on-quorumfs >/mnt/q/log'
+    start web1 on-nfs 'exec server.py on-nfs >/mnt/nfs/log'
+    await has_count web1 'on-quorumfs wrote' 200
+    cut_power web1
+    on_nfs=$(lost_seconds on-nfs NFS)
+    on_quorumfs=$(lost_seconds on-quorumfs quorumfs)
+    note "NFS has lost the last $on_nfs s, quorumfs the last $on_quorumfs s"
+    prints 0 count_of web1 'on-quorumfs failed'
+    ((on_quorumfs <= 30))
+    ((on_nfs <= 60))
+}
+
+@test "a missing name costs no request, and appears as soon as another host has created it" {
+    requests() { at web1 'sed -n "s/^requests //p" /mnt/q/.quorumfs/status'; }
+    begin host1 host2 web1
+    mount_nfs web1
+    before=$(requests)
+    start web1 on-quorumfs 'exec prober.py on-quorumfs /mnt/q/flag'
+    start web1 on-nfs 'exec prober.py on-nfs /mnt/nfs/flag'
+    await has_said web1 'on-quorumfs has probed'
+    await has_said web1 'on-nfs has probed'
+    asked=$(($(requests) - before))
+    at host1 'touch /mnt/q/flag /srv/nfs/flag'
+    began=$SECONDS
+    wait_for 60 has_said web1 'on-quorumfs has found it'
+    on_quorumfs=$((SECONDS - began))
+    await has_said web1 'on-nfs has found it'
+    note "quorumfs had $asked requests, and showed the file after $on_quorumfs s; NFS showed it after $((SECONDS - began)) s"
+    ((asked < 200))
+    ((on_quorumfs <= 3))
+}
+
+@test "a reboot keeps what plain services and a Docker container save while they stop" {
+    begin host1 host2 host3 web1
+    mount_nfs host2
+    at web1 'mkdir /mnt/q/app'
+    start_docker web1
+    start_container web1 container /mnt/q/app
+    start host2 quorumfs-service 'exec saver.sh near /mnt/q 30'
+    start host2 nfs-service 'exec saver.sh beside /mnt/nfs 30'
+    # It outlasts Docker, for which the mount waits anyway.
+    start web1 quorumfs-service 'exec saver.sh far /mnt/q 60'
+    await has_said host2 'near runs'
+    await has_said host2 'beside runs'
+    await has_said web1 'far runs'
+    reboot host2 web1
+    lost=
+    has_saved host2 beside NFS || lost+=' NFS'
+    has_saved host2 near quorumfs || lost+=' near'
+    has_saved web1 far quorumfs || lost+=' far'
+    has_saved web1 container quorumfs app/ || lost+=' container'
+    matches "$lost" ''
+    # Docker has started the container again, and that has found the tree.
+    await prints $'first\nlast\nfirst' stored quorumfs app/container.journal
+}
+
+@test "a container keeps its last writes when Docker and the mount stop together" {
+    begin host1 host2
+    mount_nfs host2
+    start_docker host2
+    at host2 'mkdir /mnt/{q,nfs}/app'
+    start_container host2 on-quorumfs /mnt/q/app
+    start_container host2 on-nfs /mnt/nfs/app
+    at host2 'systemctl stop quorumfs@q mnt-nfs.mount docker.socket docker'
+    lost=
+    has_saved host2 on-nfs NFS app/ || lost+=' NFS'
+    has_saved host2 on-quorumfs quorumfs app/ || lost+=' quorumfs'
+    matches "$lost" ''
+}
+
+# ---- only on quorumfs ----
 
 @test "power cuts of all replicas lose no acknowledged write" {
     begin host1 host2 host3 web1
@@ -60,25 +390,6 @@ has_saved()
     prints '' uniq --repeated <(sort "$VMS/stored")
     wait_for_site
     at host1 'quorumctl --timeout 120 verify'
-}
-
-@test "after a power cut of all hosts, a service after remote-fs.target runs, although the servers return 40 s late" {
-    begin host1 host2 host3 web1
-    at host1 'echo configured >/mnt/q/app.conf; sync /mnt/q/app.conf'
-    at web1 'printf "%s\n" "[Unit]" After=remote-fs.target "[Service]" Type=oneshot RemainAfterExit=yes \
-            "ExecStart=grep configured /mnt/q/app.conf" "[Install]" WantedBy=multi-user.target >/etc/systemd/system/app.service
-        systemctl enable app; sync -f /'
-    cut_power host1 host2 host3 web1
-    # An emulated boot can take longer than the mount waits. So the servers boot first, and get their network late.
-    for machine in host1 host2 host3; do cut_off "$machine"; done
-    boot host1 host2 host3
-    switch_on web1
-    await at web1 'journalctl --boot --unit quorumfs@q | grep event=start_waits'
-    at web1 'begun=$(systemctl show --value -p ExecMainStartTimestampMonotonic quorumfs@q)
-        until (($(cut -d . -f 1 /proc/uptime) >= begun / 1000000 + 40)); do sleep 1; done' # duration: of the servers' delay
-    for machine in host1 host2 host3; do reconnect "$machine"; done
-    await has_booted web1
-    at web1 'systemctl is-active app'
 }
 
 @test "an agent whose host loses power within an install leaves one whole version" {
@@ -124,44 +435,6 @@ has_saved()
     boot web1
     prints new page 80/web/page
     cmp <(page 80/web/large) <(seq 50000)
-}
-
-@test "a reboot keeps what plain services and a Docker container save while they stop" {
-    begin host1 host2 host3 web1
-    mount_nfs host2
-    at web1 'mkdir /mnt/q/app'
-    start_docker web1
-    start_container web1 container /mnt/q/app
-    start host2 quorumfs-service 'exec saver.sh near /mnt/q 30'
-    start host2 nfs-service 'exec saver.sh beside /mnt/nfs 30'
-    # It outlasts Docker, for which the mount waits anyway.
-    start web1 quorumfs-service 'exec saver.sh far /mnt/q 60'
-    await has_said host2 'near runs'
-    await has_said host2 'beside runs'
-    await has_said web1 'far runs'
-    reboot host2 web1
-    lost=
-    has_saved host2 beside NFS || lost+=' NFS'
-    has_saved host2 near quorumfs || lost+=' near'
-    has_saved web1 far quorumfs || lost+=' far'
-    has_saved web1 container quorumfs app/ || lost+=' container'
-    matches "$lost" ''
-    # Docker has started the container again, and that has found the tree.
-    await prints $'first\nlast\nfirst' stored quorumfs app/container.journal
-}
-
-@test "a container keeps its last writes when Docker and the mount stop together" {
-    begin host1 host2
-    mount_nfs host2
-    start_docker host2
-    at host2 'mkdir /mnt/{q,nfs}/app'
-    start_container host2 on-quorumfs /mnt/q/app
-    start_container host2 on-nfs /mnt/nfs/app
-    at host2 'systemctl stop quorumfs@q mnt-nfs.mount docker.socket docker'
-    lost=
-    has_saved host2 on-nfs NFS app/ || lost+=' NFS'
-    has_saved host2 on-quorumfs quorumfs app/ || lost+=' quorumfs'
-    matches "$lost" ''
 }
 
 @test "a lack of memory kills workers, and neither the mount, the replica, a locked job nor its open file" {
@@ -210,140 +483,6 @@ has_saved()
     await at web1 'touch /mnt/q/awake; sync -d /mnt/q'
     prints whole stored quorumfs report
     prints $'1\n*\nnext' stored quorumfs journal
-}
-
-# start_servers REDIRECTION: runs a server with this output on web1, on both systems, each in a plain unit.
-start_servers()
-{
-    begin host1 host2 web1
-    mount_nfs web1
-    start web1 on-quorumfs "exec server.py on-quorumfs $1/mnt/q/log"
-    start web1 on-nfs "exec server.py on-nfs $1/mnt/nfs/log"
-    await has_count web1 'on-quorumfs wrote' 10
-    await has_count web1 'on-nfs wrote' 10
-}
-
-# trouble_lasts SECONDS: meanwhile the call of another program waits.
-trouble_lasts()
-{
-    start web1 other 'touch /mnt/q/other; echo "touch ends with $?" >/dev/ttyS1'
-    sleep "$1" # duration: of the trouble
-    prints 0 count_of web1 touch
-}
-
-servers_have_lost_nothing()
-{
-    await has_said web1 'touch ends with 0'
-    end_server web1 on-nfs NFS log
-    [ ! -s "$VMS/lost" ]
-    end_server web1 on-quorumfs quorumfs log
-    [ ! -s "$VMS/lost" ]
-    prints 0 count_of web1 'on-quorumfs failed'
-}
-
-@test "server > log gets no error and loses no line while all servers are down for three minutes" {
-    start_servers '>'
-    at host2 'systemctl stop quorumd'
-    at host1 'systemctl stop quorumd nfs-server'
-    trouble_lasts 180
-    at host1 'systemctl start --no-block quorumd nfs-server'
-    at host2 'systemctl start quorumd'
-    servers_have_lost_nothing
-}
-
-@test "server >> log stores each line once when its host is cut off for 90 s, and loses its session" {
-    start_servers '>>'
-    cut_off web1
-    trouble_lasts 90
-    reconnect web1
-    servers_have_lost_nothing
-    at web1 'grep -x "lost_sessions 1" /mnt/q/.quorumfs/status'
-}
-
-@test "a daemon with a locked pid file and a plain unit survives a cut of three minutes, and starts again after a loss of power" {
-    begin host1 host2 web1
-    printf '%s\n' '[Unit]' After=remote-fs.target '[Service]' 'ExecStart=/usr/local/bin/daemon.py /mnt/q/daemon.pid /mnt/q/log' \
-        '[Install]' WantedBy=multi-user.target |
-        at web1 'cat >/etc/systemd/system/daemon.service; systemctl enable --now daemon; sync -f /'
-    await has_count web1 'daemon wrote' 10
-    pid=$(at web1 'systemctl show --value -p MainPID daemon')
-    cut_off web1
-    trouble_lasts 180
-    at host1 'quorumctl locks /daemon.pid | grep lapsed'
-    reconnect web1
-    await has_count web1 'daemon wrote' $(($(count_of web1 'daemon wrote') + 10))
-    prints "$pid" at web1 'systemctl show --value -p MainPID daemon'
-    at web1 'grep job_resumed <(journalctl -u quorumfs@q); grep -x "lost_sessions 0" /mnt/q/.quorumfs/status'
-    last=$(accepted web1 daemon | tail -n 1)
-    await is_stored quorumfs log "$last"
-    cmp <(stored quorumfs log | head -n "$last") <(seq "$last")
-
-    cut_power web1
-    began=$SECONDS
-    boot web1
-    await has_count web1 'daemon has' 2
-    note "the daemon had its lock again $((SECONDS - began)) s after the loss of power"
-    prints 2 count_of web1 'daemon has its'
-    at web1 'systemctl is-active daemon'
-    prints 0 count_of web1 'daemon failed'
-}
-
-@test "a shutdown in an outage takes under a minute, although a service saves its state in the tree" {
-    begin host1 host2 web1
-    start web1 saver 'exec saver.sh far /mnt/q 1'
-    await has_said web1 'far runs'
-    cut_power host1 host2
-    await at web1 'grep -x "state no replica" /mnt/q/.quorumfs/status'
-    began=$SECONDS
-    at web1 'systemctl reboot'
-    hang_up web1
-    await grep -a 'reboot: Restarting' "$VMS/web1.console"
-    note "the shutdown took $((SECONDS - began)) s"
-    ((SECONDS - began < 60))
-}
-
-@test "server > log loses at most 30 s when its host loses power after 100 s" {
-    # lost_seconds NAME SYSTEM: prints the age at the cut of the oldest line that is missing.
-    lost_seconds()
-    {
-        stored "$2" log >"$VMS/stored"
-        seq "$(wc -l <"$VMS/stored")" | cmp - "$VMS/stored" >&2 || return
-        log_of web1 | awk -v name="$1" -v kept="$(wc -l <"$VMS/stored")" '
-            $1 == name { end = $4; if ($3 == kept + 1) oldest = $4 }
-            END { printf "%d", oldest ? end - oldest : 0 }'
-    }
-    begin host1 host2 web1
-    mount_nfs web1
-    start web1 on-quorumfs 'exec server.py on-quorumfs >/mnt/q/log'
-    start web1 on-nfs 'exec server.py on-nfs >/mnt/nfs/log'
-    await has_count web1 'on-quorumfs wrote' 200
-    cut_power web1
-    on_nfs=$(lost_seconds on-nfs NFS)
-    on_quorumfs=$(lost_seconds on-quorumfs quorumfs)
-    note "NFS has lost the last $on_nfs s, quorumfs the last $on_quorumfs s"
-    prints 0 count_of web1 'on-quorumfs failed'
-    ((on_quorumfs <= 30))
-    ((on_nfs <= 60))
-}
-
-@test "a missing name costs no request, and appears as soon as another host has created it" {
-    requests() { at web1 'sed -n "s/^requests //p" /mnt/q/.quorumfs/status'; }
-    begin host1 host2 web1
-    mount_nfs web1
-    before=$(requests)
-    start web1 on-quorumfs 'exec prober.py on-quorumfs /mnt/q/flag'
-    start web1 on-nfs 'exec prober.py on-nfs /mnt/nfs/flag'
-    await has_said web1 'on-quorumfs has probed'
-    await has_said web1 'on-nfs has probed'
-    asked=$(($(requests) - before))
-    at host1 'touch /mnt/q/flag /srv/nfs/flag'
-    began=$SECONDS
-    wait_for 60 has_said web1 'on-quorumfs has found it'
-    on_quorumfs=$((SECONDS - began))
-    await has_said web1 'on-nfs has found it'
-    note "quorumfs had $asked requests, and showed the file after $on_quorumfs s; NFS showed it after $((SECONDS - began)) s"
-    ((asked < 200))
-    ((on_quorumfs <= 3))
 }
 
 @test "a cached path costs no request on either kernel, also through a bind mount" {

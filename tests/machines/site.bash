@@ -9,6 +9,9 @@ load vm
 
 export SLOWNESS=5 # for wait_for
 
+SYSTEMS=(quorumfs NFS)
+declare -gA MOUNT=([quorumfs]=/mnt/q [NFS]=/mnt/nfs) AT_SERVER=([quorumfs]=/mnt/q [NFS]=/srv/nfs)
+
 type_at() { at "${NAMES[$1]}" "$2"; }
 
 # note TEXT: prints a figure, also if the scene passes.
@@ -99,13 +102,16 @@ has_said() { log_of "$1" | grep -x "$2"; }
 # page PORT/PATH: asks web1's nginx.
 page() { curl --noproxy '*' --fail --silent --show-error --max-time 20 "http://192.0.2.${NUMBER[web1]}:$1"; }
 
-# mount_nfs MACHINE: it gets host1's /srv/nfs at /mnt/nfs, with the default options.
+# mount_nfs MACHINE...: they get host1's /srv/nfs at /mnt/nfs, with the default options, also after a boot.
 mount_nfs()
 {
+    local machine
     at host1 'mkdir /srv/nfs; echo "/srv/nfs 192.0.2.0/24(rw,sync,no_subtree_check,no_root_squash)" >>/etc/exports
-        systemctl start nfs-server'
-    at "$1" 'mkdir /mnt/nfs; echo "host1:/srv/nfs /mnt/nfs nfs4 defaults 0 0" >>/etc/fstab; systemctl daemon-reload
-        systemctl start mnt-nfs.mount; touch /mnt/nfs/mounted'
+        systemctl enable --no-reload nfs-server; systemctl start nfs-server; sync -f /'
+    for machine; do
+        at "$machine" 'mkdir /mnt/nfs; echo "host1:/srv/nfs /mnt/nfs nfs4 defaults 0 0" >>/etc/fstab; systemctl daemon-reload
+            systemctl start mnt-nfs.mount; touch /mnt/nfs/mounted; grep -q "/mnt/nfs .*vers=4.2" /proc/mounts; sync -f /'
+    done
 }
 
 # stored quorumfs|NFS FILE: prints the file as host1 has it, which is not the writer's host.

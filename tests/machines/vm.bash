@@ -129,6 +129,7 @@ cut_power()
     for machine; do
         hang_up "$machine"
         rm "$VMS/$machine.pid"
+        echo >>"$VMS/$machine.log" # Half a line would spoil the first one of the next boot.
     done
 }
 

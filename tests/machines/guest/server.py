@@ -10,12 +10,18 @@ import os
 import sys
 import time
 
-log = os.open('/dev/ttyS1', os.O_WRONLY)
-for number in itertools.count(1):
-    try:
-        os.write(1, b'%d\n' % number)
-        result = 'wrote'
-    except OSError:
-        result = 'failed'
-    os.write(log, f'{sys.argv[1]} {result} {number} {time.monotonic():.1f}\n'.encode())
-    time.sleep(0.5)  # pace
+
+def serve(name, write, errors=OSError, seconds=0.5):
+    log = os.open('/dev/ttyS1', os.O_WRONLY)
+    for number in itertools.count(1):
+        try:
+            write(number)
+            result = 'wrote'
+        except errors:
+            result = 'failed'
+        os.write(log, f'{name} {result} {number} {time.monotonic():.1f}\n'.encode())
+        time.sleep(seconds)  # pace
+
+
+if __name__ == '__main__':
+    serve(sys.argv[1], lambda number: os.write(1, b'%d\n' % number))
