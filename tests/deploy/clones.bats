@@ -171,6 +171,28 @@ cross()
     prints '.env conf db.pass html index' xargs < <(q ls /config/app | LC_ALL=C sort && q ls /config/app/html)
 }
 
+@test "a backup of a private, excluded or secret file is closed, and other backups keep their mode" {
+    umask 022
+    mkdir -p "$T/app/sub" && cd "$T/app"
+    has_mode() { for name in "${@:2}"; do prints "0$1" field mode q --json stat "/config/app/$name" || return; done; }
+    backups=(.env{\~,.~2~,.save,.save.1,.bak,.bak~,.orig,.old} ..env.un~ sub/.env~ .db.pass.un~ db.pass~ .qsecrets~ vault.json~)
+    others=(.env.example conf conf~ conf.orig)
+    echo sesame | tee .env db.pass "${backups[@]}" "${others[@]}"
+    echo '{"a": "sesame"}' >vault.json
+    q create --mode 644 /config/app/.env~ sesame
+    options=(--no-hosts --private .env --exclude db.pass --secrets vault.json)
+    run -0 q deploy "${options[@]}" --public sub/ . /config/app
+    matches "$output" '*.env.bak: it gets the mode 600*backup*--public*'
+    has_mode 600 "${backups[@]}"
+    has_mode 644 "${others[@]}"
+    q deploy "${options[@]}" --modes --public db.pass~ . /config/app
+    has_mode 644 db.pass~
+    has_mode 600 .env~
+    q put -r --exclude conf . /config/app/put
+    has_mode 600 put/.qsecrets~
+    has_mode 644 put/conf~
+}
+
 @test "a closed source creates no closed name unasked, and --modes opens the top but never closes it" {
     umask 022
     stage=$(mktemp -d "$T/stage.XXXXXX")

@@ -199,13 +199,16 @@ static enum err take_entry(struct local_tree *local, FTS *walk, FTSENT *entry)
         (void)fts_set(walk, entry, FTS_SKIP);
         return ERR_OK;
     }
-    subtree_join(subtree->top, path_below(local, entry), &subtree->path);
+    const char *path = path_below(local, entry);
+    subtree_join(subtree->top, path, &subtree->path);
     if (is_key_in_use(local, entry)) {
         message_warn("%s is not copied, because it is the key in use", ESCAPED(subtree->path));
+        omap_put(local->withheld, path, strlen(path), "", 0);
         return ERR_OK;
     }
     if (entry->fts_level != FTS_ROOTLEVEL && entry->fts_info != FTS_DP &&
         warn_of_extra(local, entry)) {
+        omap_put(local->withheld, path, strlen(path), "", 0);
         (void)fts_set(walk, entry, FTS_SKIP);
         return ERR_OK;
     }
@@ -275,6 +278,7 @@ enum err local_tree_read(struct local_tree *local)
     struct subtree *subtree = &local->subtree;
     struct stat status;
 
+    local->withheld = omap_new();
     subtree_join(subtree->top, "", &subtree->path);
     if (local->key_file != NULL && stat(local->key_file, &status) == 0 && S_ISREG(status.st_mode)) {
         local->key_bytes = (size_t)status.st_size;
@@ -300,6 +304,8 @@ void local_tree_done(struct local_tree *local)
     subtree_done(&local->subtree);
     free(local->real_top);
     local->real_top = NULL;
+    omap_free(local->withheld);
+    local->withheld = NULL;
 }
 
 /* ---- data ---- */

@@ -25,6 +25,7 @@ struct local_tree {
     const char *key_file;        /* leave out files with its content, and warn of them */
     size_t key_bytes;
     struct local_extra extra;
+    struct omap *withheld; /* the paths of the files that key_file or `extra` has left out */
     /* subtree.top; for a directory, with its links resolved when local_tree_read began */
     char *real_top;
     const char *why; /* after ERR_IO: what is wrong with the local path subtree.path */

@@ -481,6 +481,7 @@ static enum err read_local(struct put *put)
     struct subtree *local = &put->local.subtree;
 
     TRY(local_tree_read(&put->local));
+    put->modes.withheld = put->local.withheld;
     put->pairs = xcalloc(local->count, sizeof *put->pairs);
     for (size_t i = 0; i < local->count; i++) {
         put->pairs[i].local.attr = local->nodes[i].attr;
@@ -518,6 +519,7 @@ bool put_open(struct ctl *ctl, const struct put_options *options, struct put **o
                             .option = "--secrets"}},
         .modes = {.local = &put->local.subtree,
                   .privates = options->privates,
+                  .publics = options->publics,
                   .unfinished = options->unfinished,
                   .is_deploy = options->is_deploy,
                   .is_limited = !options->copies_modes,

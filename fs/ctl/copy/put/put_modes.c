@@ -23,6 +23,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/ctl/copy/put/backup_name.h"
 #include "fs/ctl/core/secrets.h"
 
 #define EXECUTE        (S_IXUSR | S_IXGRP | S_IXOTH)
@@ -84,10 +85,47 @@ bool put_modes_match(const struct subtree *subtree, const char *const *patterns,
     return is_private(patterns, name, /* is_dir */ false);
 }
 
+bool put_modes_selects_by_name(const char *pattern, const char *path)
+{
+    const char *name = basename(pattern);
+    const struct subtree matcher = {.excludes = (const char *const[]){pattern, NULL}};
+
+    return name[strspn(name, "*")] != '\0' && subtree_excludes(&matcher, path, /* is_dir */ false);
+}
+
+static bool is_private_file(const struct put_modes *modes, const char *path)
+{
+    return put_modes_match(modes->local, modes->privates, path) || secrets_is_path(path) ||
+           (path[0] == '\0' && modes->is_secrets);
+}
+
+/* True if others shall not read the file with this path. `put --exclude` says nothing about that. */
+static bool is_confidential(const void *arg, const char *path)
+{
+    const struct put_modes *modes = arg;
+
+    return is_private_file(modes, path) ||
+           (modes->withheld != NULL && omap_get(modes->withheld, path, strlen(path)) != NULL) ||
+           (modes->is_deploy && subtree_excludes(modes->local, path, /* is_dir */ false));
+}
+
+/* A backup has the secrets of its original. It is closed rather than left out, because its name is only a hint. */
+static bool is_closed_backup(const struct put_modes *modes, const char *path)
+{
+    if (path[0] == '\0' || !backup_name_is_of(path, is_confidential, modes)) {
+        return false;
+    }
+    for (size_t i = 0; modes->publics != NULL && modes->publics[i] != NULL; i++) {
+        if (put_modes_selects_by_name(modes->publics[i], path)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool gets_mode_600(const struct put_modes *modes, const char *path, bool is_dir)
 {
-    return !is_dir && (put_modes_match(modes->local, modes->privates, path) ||
-                       secrets_is_path(path) || (path[0] == '\0' && modes->is_secrets));
+    return !is_dir && (is_private_file(modes, path) || is_closed_backup(modes, path));
 }
 
 /* Returns the permission bits that a name may have if it has had these. Whoever may read a file may also execute it. */
@@ -237,11 +275,19 @@ void put_modes_keep_closed(struct put_modes *modes, const struct subtree *today,
     close_like(modes, find_namesake(modes->unfinished, path), is_dir, permissions);
 }
 
-void put_modes_hide(const struct put_modes *modes, const char *path, bool is_dir,
+void put_modes_hide(struct put_modes *modes, const char *path, bool is_dir,
                     struct permissions *permissions)
 {
-    if (gets_mode_600(modes, path, is_dir)) {
-        permissions_set_mode(permissions, S_IRUSR | S_IWUSR);
+    if (!gets_mode_600(modes, path, is_dir)) {
+        return;
+    }
+    permissions_set_mode(permissions, S_IRUSR | S_IWUSR);
+    if (!is_private_file(modes, path)) {
+        warn(modes, PUT_CLOSES_BACKUP, path,
+             "it gets the mode 600, because it is named like a backup of a private or excluded "
+             "file; %s",
+             modes->is_deploy ? "remove it, or name it with --exclude, --private or --public"
+                              : "remove it from the source, or name it with --exclude");
     }
 }
 
@@ -560,6 +606,7 @@ void put_modes_print(const struct put_modes *modes)
     static const char *const kinds[PUT_WARNINGS] = {[PUT_STAYS_CLOSED] = "names stay closed",
                                                     [PUT_STAYS_OPEN] = "names stay open",
                                                     [PUT_NARROWS] = "modes narrow",
+                                                    [PUT_CLOSES_BACKUP] = "backups are closed",
                                                     [PUT_DROPS_GROUP] = "files lose their group",
                                                     [PUT_DROPS_OWNER] = "files lose their owner",
                                                     [PUT_LINK_LEAVES] =

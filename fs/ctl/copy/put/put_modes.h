@@ -20,6 +20,7 @@ enum put_warning {
     PUT_STAYS_CLOSED,
     PUT_STAYS_OPEN,
     PUT_NARROWS,
+    PUT_CLOSES_BACKUP,
     PUT_DROPS_GROUP,
     PUT_DROPS_OWNER,
     PUT_LINK_LEAVES,
@@ -31,6 +32,8 @@ struct put_modes {
     const struct subtree *local;
     const char *const
         *privates; /* patterns as in subtree_excludes of the files that get mode 600; may be NULL */
+    const char *const *publics;       /* backups that keep their mode; may be NULL */
+    const struct omap *withheld;      /* see local_tree.withheld; may be NULL */
     const struct subtree *unfinished; /* see put_options.unfinished */
     bool is_deploy;                   /* of a local source */
     bool is_limited;                  /* no existing name may open further */
@@ -60,7 +63,7 @@ void put_modes_limit(struct put_modes *modes, const char *path, bool is_dir,
                      const struct permissions *old, struct permissions *permissions);
 void put_modes_keep_closed(struct put_modes *modes, const struct subtree *today, const char *path,
                            bool is_dir, struct permissions *permissions);
-void put_modes_hide(const struct put_modes *modes, const char *path, bool is_dir,
+void put_modes_hide(struct put_modes *modes, const char *path, bool is_dir,
                     struct permissions *permissions);
 
 /* Notes the warnings for a node, whose local attributes are `local`. Call this for the top first. */
@@ -70,6 +73,9 @@ void put_modes_examine(struct put_modes *modes, const struct subtree_node *node,
 
 /* True if a pattern covers the file with this path. */
 bool put_modes_match(const struct subtree *subtree, const char *const *patterns, const char *path);
+
+/* True if the pattern selects the file by its name, as *.pem does, and not by its directory. */
+bool put_modes_selects_by_name(const char *pattern, const char *path);
 
 /* Prints an error and returns false if a pattern is empty, or has a comma and matches no file. */
 bool put_modes_check_privates(const struct put_modes *modes);

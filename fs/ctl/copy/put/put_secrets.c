@@ -138,15 +138,6 @@ static enum err find_new_key(struct search *search, bool *out)
     return ERR_OK;
 }
 
-/* True if the pattern selects the file by its name, as *.pem does, and not by its directory. */
-static bool selects_by_name(const char *pattern, const char *path)
-{
-    const char *name = basename(pattern);
-    const struct subtree matcher = {.excludes = (const char *const[]){pattern, NULL}};
-
-    return name[strspn(name, "*")] != '\0' && subtree_excludes(&matcher, path, /* is_dir */ false);
-}
-
 static bool covers_ignored_file(const struct subtree *wanted, const char *const *patterns)
 {
     for (size_t i = 1; i < wanted->count; i++) {
@@ -169,7 +160,8 @@ static bool may_publish_key(const struct search *search, const struct subtree_no
     for (size_t i = 0; search->publics[i] != NULL; i++) {
         const char *const pattern[] = {search->publics[i], NULL};
         if (subtree_patterns_cover(pattern, node->path, subtree_is_dir(node)) &&
-            (selects_by_name(pattern[0], node->path) || !covers_ignored_file(wanted, pattern))) {
+            (put_modes_selects_by_name(pattern[0], node->path) ||
+             !covers_ignored_file(wanted, pattern))) {
             return true;
         }
     }
