@@ -15,6 +15,22 @@ is_refused()
         prints "$before" newest
 }
 
+@test "values, secrets and templates above their size limits fail a deploy" {
+    values_of() { printf 'a = %0*d\n' $(($1 - 5)) 0; }
+    version conf.qtmpl '{{ a }}'
+    values_of $((1 << 20)) >"$T/new/.qvalues"
+    send --no-hosts
+    values_of $(((1 << 20) + 1)) | tee "$T/large" >"$T/new/.qvalues"
+    is_refused '*.qvalues: agents refuse this file*1 MiB*move long values*'
+    fails 1 '*1 MiB*nothing was changed*' q deploy --no-hosts "$T/large" /config/app/.qvalues
+    mv "$T/new/.qvalues" "$T/new/.qsecrets"
+    is_refused '*.qsecrets*1 MiB*'
+    rm "$T/new/.qsecrets"
+    is_refused '*large*1 MiB*' --secrets "$T/large"
+    truncate -s $(((64 << 20) + 1)) "$T/new/conf.qtmpl"
+    fails 1 '*conf.qtmpl*larger than file_bytes_max*' send --no-hosts
+}
+
 @test "a tag of Jinja fails a deploy, unless the template chooses its delimiters or is stored already" {
     version sub/conf.qtmpl '{{ host }}\n# {%- if debug %}\nallow all\n# {% endif %}'
     is_refused '*sub/conf.qtmpl:2: this is a tag of Jinja*qtmpl: [[ ]]*'

@@ -13,5 +13,5 @@
 void deploy_warn_of_templates(const struct plan *plan, const struct rollout_table *table);
 
 /* Prints an error and returns false if a local source has a mistake with which hosts would install the wrong text, and report
- * success. An earlier version passes. */
+ * success, or a .qvalues that is too large. An earlier version passes. */
 bool deploy_check_templates(const struct deploy *deploy, const struct plan *plan);
