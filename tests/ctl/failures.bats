@@ -87,3 +87,11 @@ q_json() { q --json "$@"; }
     not q_json rm /none /a /other >"$T/out"
     jq -es 'map(.error) == ["NO_NODE", null, "NO_NODE"]' "$T/out"
 }
+
+@test "without a replica, a restore says that nothing was changed" {
+    for how in '--replace snapshot /a' '--missing snapshot /a' 'snapshot /a /b' '--replace snapshot /a/b'; do
+        read -ra words <<<"$how"
+        fails 1 '*no replica answers and nothing was changed*(NO_LEADER)' \
+            quorumctl --server "unix:$T/none" --timeout 0.2 restore "${words[@]}"
+    done
+}

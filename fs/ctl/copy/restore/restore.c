@@ -83,6 +83,12 @@ static enum err check_no_setting(struct ctl *ctl, uint64_t ino)
     return setting == ino ? ERR_HAS_HISTORY : ERR_OK;
 }
 
+/* Ends a step before the copy. The target is unchanged then, even after a timeout. */
+static enum ctl_exit end_preparation(const struct restore *restore, enum err err)
+{
+    return ctl_end(restore->ctl, restore->to, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
+}
+
 /* Checks everything about the target that can be checked before the copy, and sets restore->parent. */
 static enum ctl_exit check_target(struct restore *restore)
 {
@@ -90,10 +96,11 @@ static enum ctl_exit check_target(struct restore *restore)
     Wire__Attr attr;
     enum err err = node_stat(ctl, AT_PATH(ctl->path.data, parent_len(ctl)), &attr);
 
+    if (err == ERR_NO_NODE) {
+        return fail_at(restore->to, err, "the parent directory does not exist; create it first");
+    }
     if (err != ERR_OK) {
-        return fail_at(restore->to, err,
-                       err == ERR_NO_NODE ? "the parent directory does not exist; create it first"
-                                          : err_text(err));
+        return end_preparation(restore, err);
     }
     restore->parent = attr.ino;
     if (restore->options->only_missing) {
@@ -101,7 +108,7 @@ static enum ctl_exit check_target(struct restore *restore)
     }
     err = node_stat(ctl, AT_TARGET(ctl), &attr);
     if (err != ERR_OK) {
-        return err == ERR_NO_NODE ? CTL_OK : ctl_fail(ctl, restore->to, err);
+        return err == ERR_NO_NODE ? CTL_OK : end_preparation(restore, err);
     }
     if (!restore->options->replaces) {
         return fail_at(restore->to, ERR_EXISTS,
@@ -114,7 +121,7 @@ static enum ctl_exit check_target(struct restore *restore)
             "cannot be replaced, because its history would be lost; restore its contents "
             "separately, or remove the setting with quorumctl history --inherit");
     }
-    return err == ERR_NO_NODE ? CTL_OK : ctl_end(ctl, restore->to, err);
+    return err == ERR_NO_NODE ? CTL_OK : end_preparation(restore, err);
 }
 
 static enum err make_staging(struct restore *restore)
@@ -333,7 +340,7 @@ static enum ctl_exit prepare_target(struct restore *restore)
         return CTL_FAILED;
     }
     return restore->options->only_missing ? CTL_OK
-                                          : ctl_end(ctl, restore->to, make_staging(restore));
+                                          : end_preparation(restore, make_staging(restore));
 }
 
 static enum ctl_exit run_to(struct restore *restore, const char *file)
