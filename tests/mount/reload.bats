@@ -58,9 +58,9 @@ start()
     start
     chmod 755 "$T"
     mount_with b "unix:$T/1/sock"
-    touch "$B/kept" "$B/revoked" "$B/unknown"
-    chown 1001:2000 "$B/kept" "$B/revoked" "$B/unknown"
-    chmod 664 "$B/kept" "$B/revoked" "$B/unknown"
+    touch "$B/kept" "$B/revoked" "$B/crowded"
+    chown 1001:2000 "$B/kept" "$B/revoked" "$B/crowded"
+    chmod 664 "$B/kept" "$B/revoked" "$B/crowded"
     ctl 1 key add guest --no-root >"$T/a.key"
     mount_with a -o "key=$T/a.key" "$SERVER"
     python "${HOLDERS[a]}" <<'PYTHON'
@@ -83,26 +83,25 @@ def await_start(count):
         time.sleep(0.02)  # pace
 
 kept, revoked = (acting(1000, [2000], os.open, f"{A}/{name}", O_WRONLY | O_APPEND) for name in ("kept", "revoked"))
-many = range(2000, 2100)  # more groups than the handover has room for
-unknown = acting(1000, many, os.open, f"{A}/unknown", O_WRONLY | O_APPEND)
+many = range(977, 2001)  # as many groups as a caller can have; the last one counts
+crowded = acting(1000, many, os.open, f"{A}/crowded", O_WRONLY | O_APPEND)
 
 os.kill(holder, signal.SIGHUP)
 await_start(2)
 acting(1002, [], append, kept, b"1")
-acting(1000, many, append, unknown, b"1")
+acting(1002, [], append, crowded, b"1")
 
 os.kill(int(open(f"/proc/{holder}/task/{holder}/children").read().split()[0]), signal.SIGKILL)
 await_start(3)
 acting(1002, [], append, kept, b"2")
-acting(1000, many, append, unknown, b"2")
+acting(1002, [], append, crowded, b"2")
 
 os.chmod(f"{T}/b/revoked", 0o644)
 fails(EACCES, acting, 1001, [], append, revoked, b"3")
-fails(EACCES, acting, 1002, [], append, unknown, b"3")
 PYTHON
     sync "$B"
     has "$B/kept" 12
-    has "$B/unknown" 12
+    has "$B/crowded" 12
     [ ! -s "$B/revoked" ]
 }
 
