@@ -15,18 +15,26 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/limits.h"
 #include "common/wire/frame.h"
+#include "common/wire/wire_entry.h"
 
 #define ALIGNMENT 16u
 
 /* An unpacked message is allowed to use ARENA_BYTES_MIN, plus ARENA_BYTES_PER_BYTE for each packed byte. A message that
  * needs more is treated as hostile. The factor is large because small elements grow a lot: 6 packed bytes can become a
- * struct of 48 bytes, a pointer and some bookkeeping. */
+ * struct of 48 bytes, a pointer and some bookkeeping. Never change these two: below FEATURE_TINY_PARTS they decide whether a
+ * log entry is applied. */
 #define ARENA_BYTES_MIN      ((size_t)256 * KIB)
 #define ARENA_BYTES_PER_BYTE 32u
+
+/* The parts of a transaction grow more: 10 packed bytes can become three structs with 500 bytes. So a message that is no log
+ * entry gets this much in addition. */
+#define PARTS_BYTES_PER_BYTE 128u
+#define PARTS_BYTES_MAX      ((size_t)512 * MULTI_PARTS_LIMIT)
 
 #define MOSTLY_DATA_BYTES (512u * KIB) /* A message of this size usually carries file data. */
 
@@ -50,7 +58,12 @@ static size_t aligned(size_t len)
     return (len + ALIGNMENT - 1) & ~(size_t)(ALIGNMENT - 1);
 }
 
-static struct arena *arena_new(size_t message_len)
+static size_t usual_bytes_max(size_t message_len)
+{
+    return ARENA_BYTES_MIN + message_len * ARENA_BYTES_PER_BYTE;
+}
+
+static struct arena *arena_new(size_t message_len, size_t bytes_max)
 {
     /* This is enough for the structs and the bytes of most messages. */
     size_t room = aligned(2048 + message_len + message_len / 2);
@@ -61,7 +74,7 @@ static struct arena *arena_new(size_t message_len)
     *arena = (struct arena){
         .newest = chunk,
         .bytes = room,
-        .bytes_max = ARENA_BYTES_MIN + message_len * ARENA_BYTES_PER_BYTE,
+        .bytes_max = bytes_max,
     };
     return arena;
 }
@@ -363,7 +376,7 @@ static ProtobufCMessage *read_fast(const ProtobufCMessageDescriptor *type, struc
 /* ---- Any message ---- */
 
 static enum err unpack(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
-                       bool strict, ProtobufCMessage **out)
+                       bool strict, size_t bytes_max, ProtobufCMessage **out)
 {
     ProtobufCAllocator allocator = {.alloc = arena_take, .free = arena_ignore_free};
     static const uint8_t nothing;
@@ -372,7 +385,7 @@ static enum err unpack(const ProtobufCMessageDescriptor *type, const uint8_t *by
     if (len > FRAME_BYTES_MAX) {
         return ERR_MALFORMED;
     }
-    struct arena *arena = arena_new(len);
+    struct arena *arena = arena_new(len, bytes_max);
     size_t used = arena->newest->used;
     bytes = len != 0 ? bytes : &nothing;
     *out = read_fast(type, arena, bytes, bytes + len);
@@ -394,28 +407,56 @@ static enum err unpack(const ProtobufCMessageDescriptor *type, const uint8_t *by
 enum err wire_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
                      ProtobufCMessage **out)
 {
-    return unpack(type, bytes, len, /* strict */ false, out);
+    size_t bytes_max = usual_bytes_max(len) + MIN(len * PARTS_BYTES_PER_BYTE, PARTS_BYTES_MAX);
+
+    return unpack(type, bytes, len, /* strict */ false, bytes_max, out);
 }
 
 enum err wire_unpack_strict(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
                             size_t len, ProtobufCMessage **out)
 {
-    return unpack(type, bytes, len, /* strict */ true, out);
+    return unpack(type, bytes, len, /* strict */ true, usual_bytes_max(len), out);
+}
+
+/* Returns NULL if the fast path does not apply. */
+static ProtobufCMessage *read_in_place(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
+                                       size_t len)
+{
+    if (len == 0 || len > FRAME_BYTES_MAX) {
+        return NULL;
+    }
+    struct arena *arena = arena_new(0, ARENA_BYTES_MIN);
+    arena->is_in_place = true;
+    ProtobufCMessage *message = read_fast(type, arena, bytes, bytes + len);
+    if (message == NULL) {
+        arena_free(arena);
+    }
+    return message;
 }
 
 enum err wire_unpack_in_place(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
                               size_t len, ProtobufCMessage **out)
 {
-    if (len != 0 && len <= FRAME_BYTES_MAX) {
-        struct arena *arena = arena_new(0);
-        arena->is_in_place = true;
-        *out = read_fast(type, arena, bytes, bytes + len);
-        if (*out != NULL) {
-            return ERR_OK;
-        }
-        arena_free(arena);
+    *out = read_in_place(type, bytes, len);
+    return *out != NULL ? ERR_OK : wire_unpack_strict(type, bytes, len, out);
+}
+
+enum err wire_unpack_logged(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
+                            size_t len, uint32_t level, ProtobufCMessage **out)
+{
+    if (level < FEATURE_TINY_PARTS) {
+        return wire_unpack_strict(type, bytes, len, out);
     }
-    return wire_unpack_strict(type, bytes, len, out);
+    /* Any limit would make the result depend on the sizes of our structs. */
+    return unpack(type, bytes, len, /* strict */ true, SIZE_MAX, out);
+}
+
+enum err wire_unpack_entry(const uint8_t *bytes, size_t len, uint32_t level, ProtobufCMessage **out)
+{
+    const ProtobufCMessageDescriptor *type = &wire__command__descriptor;
+
+    *out = read_in_place(type, bytes, len);
+    return *out != NULL ? ERR_OK : wire_unpack_logged(type, bytes, len, level, out);
 }
 
 void wire_free(ProtobufCMessage *message)

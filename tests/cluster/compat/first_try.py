@@ -70,4 +70,5 @@ def main():
         print(opened[2], opened[3].hex())
 
 
-main()
+if __name__ == '__main__':
+    main()

@@ -5,6 +5,7 @@
 #include "common/wire/wire.h"
 
 #include "common/wire/frame.h"
+#include "common/wire/wire_entry.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/messages.h"
 
@@ -268,6 +269,26 @@ TEST(a_message_that_would_take_far_more_memory_than_its_bytes_is_refused)
     assert_ok(unpack(&wire__reclaim__descriptor, bytes, 4096));
     assert_int_equal(unpack(&wire__reclaim__descriptor, bytes, FRAME_BYTES_MAX), ERR_MALFORMED);
     assert_int_equal(unpack(&wire__reclaim__descriptor, bytes, FRAME_BYTES_MAX + 1), ERR_MALFORMED);
+}
+
+TEST_F(a_transaction_of_tiny_parts_unpacks_but_old_levels_still_skip_its_entry)
+{
+    static Wire__Part *parts[MULTI_PARTS_LIMIT];
+    Wire__Part *part = PART(CREATE, create, WIRE(CreateOp, create_op, .at = AT_PATH("/a", 2)));
+    ProtobufCMessage *entry = NULL;
+
+    for (size_t i = 0; i < COUNT(parts); i++) {
+        parts[i] = part;
+    }
+    Wire__MultiOp *multi = WIRE(MultiOp, multi_op, .parts = parts, .n_parts = COUNT(parts));
+    assert_ok(
+        wire_pack(&WIRE(Command, command, .op = WIRE_OP(MULTI, .multi = multi))->base, &packed));
+    assert_ok(wire_unpack(COMMAND, packed.data, packed.len, &entry));
+    wire_free(entry);
+    assert_ok(wire_unpack_entry(packed.data, packed.len, FEATURE_TINY_PARTS, &entry));
+    wire_free(entry);
+    assert_int_equal(wire_unpack_entry(packed.data, packed.len, FEATURE_TINY_PARTS - 1, &entry),
+                     ERR_MALFORMED);
 }
 
 TEST_F(a_message_with_much_data_has_the_same_bytes_as_protobuf_c_gives_it)
