@@ -7,9 +7,10 @@
  * A read only fills RocksDB's cache and the page cache. The value is not kept, because it may change before the
  * loop asks again.
  *
- * Workers take reads only for 10 s after one has had to wait for the disk. A request waits for at most 10 s, and is then
- * handled again; a ZooKeeper client's later requests wait too. The loop always does the reads for applying an entry, all but
- * the first 400 names of a listing, the names of hard links, lock queries, and data above 1 MiB for a ZooKeeper client.
+ * Workers take reads only for 10 s after one has had to wait for the disk. A native request waits for its rows for at most
+ * 10 s, and the loop then reads them itself. A ZooKeeper client's request waits without a limit, and so do its later ones.
+ * The loop always does the reads for applying an entry, all but the first 400 names of a listing, the names of hard links,
+ * lock queries, and data above 1 MiB for a ZooKeeper client.
  */
 #include "server/store/fetch.h"
 

@@ -8,7 +8,8 @@
  *   2. git starts no monitor of the filesystem, and no transport, as a partial clone would for a missing object.
  *   3. No variable leads git to another repository or index. A hook of git sets several of those.
  *
- * So the owner of a clone must be able to read all its directories, and a partial clone needs each .gitignore checked out.
+ * So for a deploy by root, the owner of a clone must be able to read all its directories. And a partial clone with untracked
+ * files needs each .gitignore checked out.
  */
 #include "fs/ctl/copy/put/git.h"
 

@@ -2,8 +2,8 @@
  *
  * See restore_parts.h.
  *
- * A deploy leaves out a file that did not exist before its first part. Until a deploy that goes back has restored the tree, its
- * hosts stay on the failed version.
+ * A pin cannot send hosts back to a version with a part, because agents install none. So in the steps of such a rollback, and
+ * after a deploy has died, the hosts leave the failed version only when the tree is restored.
  */
 #include "fs/ctl/copy/restore/restore_parts.h"
 
