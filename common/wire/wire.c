@@ -19,8 +19,8 @@
 
 #include "common/base/check.h"
 #include "common/base/limits.h"
+#include "common/base/version.h"
 #include "common/wire/frame.h"
-#include "common/wire/wire_entry.h"
 
 #define ALIGNMENT 16u
 
@@ -413,9 +413,12 @@ enum err wire_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *byte
 }
 
 enum err wire_unpack_strict(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
-                            size_t len, ProtobufCMessage **out)
+                            size_t len, uint32_t level, ProtobufCMessage **out)
 {
-    return unpack(type, bytes, len, /* strict */ true, usual_bytes_max(len), out);
+    /* Any limit makes the result depend on the sizes of our structs. */
+    size_t bytes_max = level < FEATURE_TINY_PARTS ? usual_bytes_max(len) : SIZE_MAX;
+
+    return unpack(type, bytes, len, /* strict */ true, bytes_max, out);
 }
 
 /* Returns NULL if the fast path does not apply. */
@@ -435,28 +438,10 @@ static ProtobufCMessage *read_in_place(const ProtobufCMessageDescriptor *type, c
 }
 
 enum err wire_unpack_in_place(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
-                              size_t len, ProtobufCMessage **out)
+                              size_t len, uint32_t level, ProtobufCMessage **out)
 {
     *out = read_in_place(type, bytes, len);
-    return *out != NULL ? ERR_OK : wire_unpack_strict(type, bytes, len, out);
-}
-
-enum err wire_unpack_logged(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
-                            size_t len, uint32_t level, ProtobufCMessage **out)
-{
-    if (level < FEATURE_TINY_PARTS) {
-        return wire_unpack_strict(type, bytes, len, out);
-    }
-    /* Any limit would make the result depend on the sizes of our structs. */
-    return unpack(type, bytes, len, /* strict */ true, SIZE_MAX, out);
-}
-
-enum err wire_unpack_entry(const uint8_t *bytes, size_t len, uint32_t level, ProtobufCMessage **out)
-{
-    const ProtobufCMessageDescriptor *type = &wire__command__descriptor;
-
-    *out = read_in_place(type, bytes, len);
-    return *out != NULL ? ERR_OK : wire_unpack_logged(type, bytes, len, level, out);
+    return *out != NULL ? ERR_OK : wire_unpack_strict(type, bytes, len, level, out);
 }
 
 void wire_free(ProtobufCMessage *message)

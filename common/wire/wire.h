@@ -30,13 +30,14 @@ enum err wire_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *byte
                      ProtobufCMessage **out);
 
 /* Like wire_unpack, but fails with ERR_MALFORMED on an unknown field at any depth. Use this for log entries, because
- * all replicas must apply a log entry identically. */
+ * all replicas must apply a log entry identically. `level` is the tree's feature level, which decides how much
+ * memory a message may need. */
 enum err wire_unpack_strict(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
-                            size_t len, ProtobufCMessage **out);
+                            size_t len, uint32_t level, ProtobufCMessage **out);
 
 /* Like wire_unpack_strict, but the message may point into `bytes`. So they must not change while it is in use. */
 enum err wire_unpack_in_place(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
-                              size_t len, ProtobufCMessage **out);
+                              size_t len, uint32_t level, ProtobufCMessage **out);
 
 /* Returns the word that users see: "whole", "partial", "failing" or "off". Returns NULL for MIRROR_NONE. */
 const char *wire_mirror_health(Wire__MirrorHealth health);

@@ -12,8 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/version.h"
 #include "common/node/path.h"
-#include "common/wire/wire_entry.h"
 #include "server/base/state.h"
 #include "server/clients/audit_op.h"
 #include "server/clients/client.h"
@@ -324,7 +324,8 @@ static void log_operation(struct replica *replica, const struct proposal *propos
     ProtobufCMessage *message = NULL;
 
     if (!(proposal->is_always_logged || lacks_changes || audit_is_refusal(line.err)) ||
-        wire_unpack_entry(entry->data, entry->len, FEATURE_TINY_PARTS, &message) != ERR_OK) {
+        wire_unpack_in_place(&wire__command__descriptor, entry->data, entry->len, FEATURE_LEVEL_MAX,
+                             &message) != ERR_OK) {
         return;
     }
     const Wire__Op *op = ((const Wire__Command *)message)->op;

@@ -6,7 +6,11 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/version.h"
 #include "common/wire/wire.h"
+
+/* From the next level on, the strict parser allows more memory than the tolerant one. */
+#define LEVEL (FEATURE_TINY_PARTS - 1)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -18,7 +22,8 @@ static void check_round(const ProtobufCMessage *message)
     ProtobufCMessage *again = NULL;
 
     CHECK(wire_pack(message, &first) == ERR_OK);
-    CHECK(wire_unpack_strict(&wire__command__descriptor, first.data, first.len, &again) == ERR_OK);
+    CHECK(wire_unpack_strict(&wire__command__descriptor, first.data, first.len, LEVEL, &again) ==
+          ERR_OK);
     CHECK(wire_pack(again, &second) == ERR_OK);
     CHECK_OP(first.len, ==, second.len);
     CHECK(first.len == 0 || memcmp(first.data, second.data, first.len) == 0);
@@ -32,10 +37,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ProtobufCMessage *strict = NULL;
     ProtobufCMessage *in_place = NULL;
     ProtobufCMessage *tolerant = NULL;
-    enum err err = wire_unpack_strict(&wire__command__descriptor, data, size, &strict);
+    enum err err = wire_unpack_strict(&wire__command__descriptor, data, size, LEVEL, &strict);
 
     CHECK(err == ERR_OK || err == ERR_MALFORMED);
-    CHECK(wire_unpack_in_place(&wire__command__descriptor, data, size, &in_place) == err);
+    CHECK(wire_unpack_in_place(&wire__command__descriptor, data, size, LEVEL, &in_place) == err);
     wire_free(in_place);
     if (err == ERR_OK) {
         check_round(strict);

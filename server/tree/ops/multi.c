@@ -6,8 +6,6 @@
  * as they were, and has reported no change. The only exception is that a failed transaction drops its upload.
  */
 #include "server/tree/ops/multi.h"
-
-#include "common/wire/wire_entry.h"
 #include "server/tree/ops/history.h"
 #include "server/tree/ops/operation.h"
 #include "server/tree/rollout/pin.h"
@@ -188,7 +186,7 @@ static enum err unpack_uploaded(struct tree *tree, struct progress *progress)
     const ProtobufCMessageDescriptor *type = &wire__multi_op__descriptor;
     struct node_name bytes = upload_bytes(tree, &progress->upload, progress->unpacked++);
     ProtobufCMessage *message = NULL;
-    enum err err = wire_unpack_logged(type, bytes.bytes, bytes.len, tree->feature_level, &message);
+    enum err err = wire_unpack_strict(type, bytes.bytes, bytes.len, tree->feature_level, &message);
 
     forget_uploaded(progress);
     progress->uploaded = (Wire__MultiOp *)message;

@@ -4,8 +4,8 @@
  */
 #include "common/wire/wire.h"
 
+#include "common/base/version.h"
 #include "common/wire/frame.h"
-#include "common/wire/wire_entry.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/messages.h"
 
@@ -51,8 +51,9 @@ static enum err unpack_as(bool strict, const ProtobufCMessageDescriptor *type, c
 {
     wire_free(message);
     message = NULL;
-    enum err err =
-        (strict ? wire_unpack_strict : wire_unpack)(type, exact_copy(bytes, len), len, &message);
+    const uint8_t *copy = exact_copy(bytes, len);
+    enum err err = strict ? wire_unpack_strict(type, copy, len, FEATURE_TINY_PARTS - 1, &message)
+                          : wire_unpack(type, copy, len, &message);
     assert_int_equal(err, message != NULL ? ERR_OK : ERR_MALFORMED);
     return err;
 }
@@ -115,7 +116,7 @@ TEST_F(the_bytes_of_a_plain_command_are_not_copied)
 
     assert_ok(wire_pack(&command->base, &packed));
     wire_free(message);
-    assert_ok(wire_unpack_in_place(COMMAND, packed.data, packed.len, &message));
+    assert_ok(wire_unpack_in_place(COMMAND, packed.data, packed.len, FEATURE_LEVEL_MAX, &message));
     command = (const Wire__Command *)message;
     assert_ptr_equal(command->op->write->append.data,
                      memmem(packed.data, packed.len, "content", 7));
@@ -208,7 +209,7 @@ static void compare_with_protobuf_c(const uint8_t *bytes, size_t len)
     assert_int_equal(packed.len, 2 * their_len);
     assert_true(their_len == 0 || memcmp(packed.data, packed.data + their_len, their_len) == 0);
     wire_free(message);
-    if (wire_unpack_in_place(COMMAND, bytes, len, &message) == ERR_OK) {
+    if (wire_unpack_in_place(COMMAND, bytes, len, FEATURE_TINY_PARTS - 1, &message) == ERR_OK) {
         assert_ok(wire_pack(message, &packed));
         assert_int_equal(packed.len, 3 * their_len);
         assert_true(their_len == 0 ||
@@ -285,9 +286,11 @@ TEST_F(a_transaction_of_tiny_parts_unpacks_but_old_levels_still_skip_its_entry)
         wire_pack(&WIRE(Command, command, .op = WIRE_OP(MULTI, .multi = multi))->base, &packed));
     assert_ok(wire_unpack(COMMAND, packed.data, packed.len, &entry));
     wire_free(entry);
-    assert_ok(wire_unpack_entry(packed.data, packed.len, FEATURE_TINY_PARTS, &entry));
+    assert_ok(wire_unpack_in_place(&wire__command__descriptor, packed.data, packed.len,
+                                   FEATURE_TINY_PARTS, &entry));
     wire_free(entry);
-    assert_int_equal(wire_unpack_entry(packed.data, packed.len, FEATURE_TINY_PARTS - 1, &entry),
+    assert_int_equal(wire_unpack_in_place(&wire__command__descriptor, packed.data, packed.len,
+                                          FEATURE_TINY_PARTS - 1, &entry),
                      ERR_MALFORMED);
 }
 
