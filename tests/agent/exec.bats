@@ -424,6 +424,14 @@ HANGS='if grep -q hang "$QUORUMFS_FILE"; then (trap "" TERM; exec sleep 1000) & 
     wait_for 10 test -e "$T/finished"
 }
 
+@test "an agent removes the records of 0.12.0, which would be out of date after a downgrade" {
+    ctl 1 create /config/a one
+    install -D -m 600 /dev/null "$T/state/watch/whole"
+    watch web /config/a --state "$T/state" --exec "$FILE"
+    ran web one
+    [ ! -e "$T/state/watch/whole" ]
+}
+
 @test "a command that runs for long is reported, and a signal still ends it and the watch" {
     keep_history
     ctl 1 create /config/a hang

@@ -61,6 +61,8 @@ bool workdir_open(struct workdir *workdir, const char *state)
         return false;
     }
     files_remove_all(workdir->temporary); /* A killed watch leaves its copies. */
+    /* Only for 0.12.0: after a downgrade, it would trust these records of its own, and remove a file that they lack. */
+    (void)unlinkat(workdir->fd, "whole", 0);
     return true;
 }
 
