@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How a mount tells `quorumctl status` what waits in it (quorumfs(8), "Waiting calls").
+ * How a mount tells `quorumctl status` what waits in it (fs/mount/control/waits.c has the format).
  *
  * The text is an extended attribute of the mount's root, and no file in .quorumfs. The kernel locks a directory while a
  * change waits in it, so looking up .quorumfs can hang in the very outage that the text is about.
