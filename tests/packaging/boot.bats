@@ -209,7 +209,7 @@ path_units_work()
     done
 }
 
-@test "the manual's path unit and bind mount work after each boot, also before the replicas, and after a restart of the mount" {
+@test "the manual's path unit and bind mount work after each boot, also before the replicas, and after a restart of the mount while they are busy" {
     begin
     configure_mounts ""
     at 1 sh -c 'mkdir /mnt/q/site /mnt/q/shared; touch /mnt/q/shared/contract /mnt/q/site/page /mnt/q/app.conf'
@@ -224,6 +224,8 @@ SCRIPT
     for text in first second; do
         boot 4 5
         path_units_work "$text"
+        at 5 systemd-run sh -c 'exec 3</srv/shared/contract; touch /run/busy; exec sleep 1000'
+        wait_for 60 at 5 test -e /run/busy
         at 5 systemctl restart quorumfs@q
         path_units_work "$text-restarted"
         shut_down 4 5
