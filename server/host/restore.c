@@ -241,7 +241,7 @@ static void describe_keys(const struct restored *at, struct buffer *text)
         buffer_printf(text, "The snapshot has no keys that work. Add the key of each host again:\n"
                             "quorumctl key add NAME --file FILE.\n");
     }
-    if (at->keys.len == 0 && at->awaiting.len == 0) {
+    if (at->keys.len == 0 && at->awaiting.len == 0 && at->feature_level < FEATURE_AWAITED_SECRETS) {
         buffer_printf(
             text, "Warning: it lacks their limits too, so a plain `key add` lets a host write the\n"
                   "whole tree. Give each key the limits that the nightly timer has listed in the\n"

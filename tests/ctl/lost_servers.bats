@@ -92,6 +92,7 @@ web1_reads_and_locks()
     SECONDS=0
     prints "$(block_output restore-setup)" follow 4 restore-setup
     ((SECONDS >= 73))
+    [[ $output == *'No key of the snapshot will work'* && $output != *Warning* ]]
     fails 1 '*a restore begins empty*' follow 4 restore-setup
     wait_for 30 has_leader 4
     add_server 5
@@ -136,11 +137,10 @@ web1_reads_and_locks()
 }
 
 @test "a restore on an old server makes a new peer.key, and warns if the snapshot lacks the limits of keys" {
-    ctl_on 1 setup host1
-    wait_for 30 has_leader 1
-    ctl_on 1 snapshot save "$T/$SNAPSHOT"
-    on_host 1 cat $ETC/peer.key >"$T/peer.key"
-    hosts_die 1
+    SETTINGS='feature_level = 24' start_ensemble 1
+    ctl 1 snapshot save "$T/$SNAPSHOT"
+    stop_replica 1
+    head -c 32 /dev/urandom | base64 >"$T/peer.key"
     on_host 4 install -D -m 600 "$T/peer.key" $ETC/peer.key
     prints '*neither keys nor their limits*.keys file*' ctl_on 4 setup --restore "$T/$SNAPSHOT" --wait 0 host4
     wait_for 30 has_leader 4

@@ -25,6 +25,7 @@
 #include "fs/ctl/copy/restore/snapshot_rows.h"
 #include "fs/ctl/core/when.h"
 #include "server/raft/raft.h"
+#include "server/tree/key_rows.h"
 
 #define PENDING_CONFIGURATION "/etc/quorumfs/.restore.conf"
 #define CLIENT_PORT           2181u
@@ -83,6 +84,8 @@ static bool read_keys(struct tree *tree, struct lost *lost)
 {
     struct tree_client_key key;
 
+    /* The tree of a snapshot does not list the keys that await a secret. */
+    lost->has_limits = tree_feature_level(tree) >= FEATURE_AWAITED_SECRETS;
     tree_client_keys(tree, /* after */ 0, note_key, lost);
     for (const char *const *name = lost->dropped; *name != NULL; name++) {
         if (lost->has_keys && !tree_client_key_find(tree, *name, &key)) {
