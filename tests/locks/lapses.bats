@@ -52,6 +52,23 @@ start_with_holder()
 
 # bats file_tags=large
 
+@test "known fault: a cut ends locks that nobody wants, beside a wanted lock or a mkdir lock" {
+    start_with_holder 1
+    lapses a /d/f
+    flock -n "$B/d/f" true
+    locks_are /other free
+    is_refused a
+
+    ctl 1 create --lifetime lock /locks
+    sync "$A"
+    hold "$A/third"
+    # shellcheck disable=SC2016 # for the inner shell
+    in_background setsid sh -c 'mkdir "$0"; exec sleep 1000' "$A/locks/job"
+    wait_for 20 ctl 1 stat /locks/job
+    cut_off a
+    wait_for 30 locks_are /third free
+}
+
 @test "F_GETLK ends a lapsed session before it says that the lock is free" {
     start_with_holder 3
     lapses a /d/f
