@@ -4,9 +4,10 @@
 # The packages of this build replace those of the last release, by the steps of the manual; a stage of `make soak`.
 # Machines 1 to 3 have a replica and a mount, and 4 has only a mount, with a key and a mirror, and a watch. All of them
 # keep writing. Meanwhile a job holds a lock, and the last release's deploy of a template with a secret bakes. Machine 5 has a script
-# with a mkdir lock under stop_jobs. Before that, all machines try the new packages at the old feature level, and go back.
+# with a mkdir lock. Before that, all machines try the new packages at the old feature level, and go back.
 # Meanwhile a log stays open, locks are held, a job of `once` runs, an agent installs files, a service is registered, a leader
-# has a floating address, and a queue has jobs. A ZooKeeper client keeps one session through all of this.
+# has a floating address, and a queue has jobs. Machine 6 gets its packages while it is cut off, and its job is paused.
+# A ZooKeeper client keeps one session through all of this.
 #
 # OLD_DEBS and NEW_DEBS name directories with existing packages.
 
@@ -72,7 +73,7 @@ SCRIPT
 # add_host N OPTIONS
 add_host()
 {
-    new_machine "$1" --cap-add NET_ADMIN,NET_RAW
+    new_machine "$1" --cap-add NET_ADMIN,NET_RAW,SYS_PTRACE
     on_disk "$1" <<SCRIPT
 (umask 077; echo '$(at 1 quorumctl key add "m$1")' >/etc/quorumfs/mount.key)
 mkdir -p /mnt/q /etc/quorumfs/mounts
@@ -316,7 +317,7 @@ end_job()
     at 1 cat "/mnt/q/$2.log" | cmp - <(seq "$(at "$1" cat "/root/$2.lines")")
 }
 
-# The log is on a mount of fstab, and no line of it is published before its end.
+# The log is on a mount of fstab, and always has unpublished lines.
 open_log()
 {
     # shellcheck disable=SC2016 # for the inner shell
@@ -353,7 +354,7 @@ SCRIPT
     registration_and_leader >"$T/services"
     open_log
     start_job 2 old-flock flock /mnt/q/old.lock
-    start_job 4 old-once quorumctl once --per 1d /mnt/q/old-once.runs --
+    start_job 2 old-once quorumctl once --per 1d /mnt/q/old-once.runs --
     start_client
     queue put old
     DAY=$(date +%F)
@@ -380,7 +381,7 @@ use_services_with_new_programs()
     at 1 systemctl stop address
     run -1 at 1 flock -n /mnt/q/old.lock true
     end_job 2 old-flock
-    end_job 4 old-once
+    end_job 2 old-once
     skips_today /mnt/q/old-once.runs
     end_job 2 on-old-mount
     end_job 4 on-new-mount
@@ -398,17 +399,36 @@ services_have_lasted()
     skips_today /mnt/q/new.runs
 }
 
-# prepare_way_back N: the steps of the changelog, and the checks of the manual.
+mount_has_logged() { at "$1" journalctl -t quorumfs | grep "event=$2"; }
+
+# The lease of this mount ends 45 s before its session. That is the time for the installation.
+start_job_to_pause()
+{
+    add_host 6 session_timeout=180
+    wait_for 120 at 6 mountpoint /mnt/q
+    start_job 6 paused flock /mnt/q/paused.lock
+}
+
+install_beside_paused_job()
+{
+    at 6 ip route add blackhole 10.78.0.0/30
+    wait_for 180 mount_has_logged 6 job_paused
+    install_packages 6 "$NEW_DEBS"
+    run -1 at 1 flock -n /mnt/q/paused.lock true
+    run ! mount_has_logged 6 job_resumed
+    at 6 ip route del blackhole 10.78.0.0/30
+    wait_for 60 mount_has_logged 6 job_resumed
+    run ! runs_installed 6 quorumfs
+    end_job 6 paused
+    wait_for 120 runs_installed 6 quorumfs
+    shut_down 6
+}
+
+# prepare_way_back N: the checks of the manual.
 prepare_way_back()
 {
     unpack_packages "$1" "$OLD_DEBS"
-    if [ "$1" = 4 ]; then
-        at 4 sed -i '/^OPTIONS=/s/$/,stop_jobs,session_timeout=60/' /etc/quorumfs/mounts/q
-    else
-        at "$1" sed -i 's/,bg/&,stop_jobs,session_timeout=60/' /etc/fstab
-        prints 'configuration is good*' unpacked "$1" quorumd --config /etc/quorumfs/quorumd.conf --check
-    fi
-    at "$1" systemctl daemon-reload
+    [ "$1" = 4 ] || prints 'configuration is good*' unpacked "$1" quorumd --config /etc/quorumfs/quorumd.conf --check
     [ "$1" != 3 ] || unpacked 3 quorumctl watch --file /etc/quorumfs/watches/app.conf --dry-run
 }
 
@@ -419,6 +439,7 @@ try_and_go_back()
     level=$(at 1 quorumctl --json status | jq .feature_level)
     version=$(at 1 quorumd --version)
     start_services
+    start_job_to_pause
     a_deploy_arrives
     unpack_packages 1 "$NEW_DEBS"
     unpacked 1 quorumctl hosts --check-upgrade
@@ -434,6 +455,7 @@ try_and_go_back()
         restart_replica "$i"
         client_goes_on
     done
+    install_beside_paused_job
     a_deploy_arrives
     at 3 systemctl restart quorumfs-watch@app
     at 4 systemctl restart quorumfs-watch@app
