@@ -26,13 +26,14 @@
 
 /* An unpacked message is allowed to use ARENA_BYTES_MIN, plus ARENA_BYTES_PER_BYTE for each packed byte. A message that
  * needs more is treated as hostile. The factor is large because small elements grow a lot: 6 packed bytes can become a
- * struct of 48 bytes, a pointer and some bookkeeping. Never change these two: below FEATURE_TINY_PARTS they decide whether a
- * log entry is applied. */
+ * struct of 48 bytes, a pointer and some bookkeeping. Never change these two, or PARTS_BYTES_PER_BYTE: they decide
+ * whether a log entry is applied. */
 #define ARENA_BYTES_MIN      ((size_t)256 * KIB)
 #define ARENA_BYTES_PER_BYTE 32u
 
-/* The parts of a transaction grow more: 10 packed bytes can become three structs with 500 bytes. So a message that is no log
- * entry gets this much in addition. */
+/* The parts of a transaction grow more: 10 packed bytes can become three structs with 500 bytes. So a message gets this much
+ * in addition, a log entry only from FEATURE_TINY_PARTS on. That has no PARTS_BYTES_MAX, because it must hold whatever a replica has
+ * admitted. It needs some limit: an upload has a client's own bytes, and protobuf-c merges a repeated field in quadratic space. */
 #define PARTS_BYTES_PER_BYTE 128u
 #define PARTS_BYTES_MAX      ((size_t)512 * MULTI_PARTS_LIMIT)
 
@@ -415,10 +416,9 @@ enum err wire_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *byte
 enum err wire_unpack_strict(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
                             size_t len, uint32_t level, ProtobufCMessage **out)
 {
-    /* Any limit makes the result depend on the sizes of our structs. */
-    size_t bytes_max = level < FEATURE_TINY_PARTS ? usual_bytes_max(len) : SIZE_MAX;
+    size_t for_parts = level >= FEATURE_TINY_PARTS ? len * PARTS_BYTES_PER_BYTE : 0;
 
-    return unpack(type, bytes, len, /* strict */ true, bytes_max, out);
+    return unpack(type, bytes, len, /* strict */ true, usual_bytes_max(len) + for_parts, out);
 }
 
 /* Returns NULL if the fast path does not apply. */

@@ -272,6 +272,27 @@ TEST(a_message_that_would_take_far_more_memory_than_its_bytes_is_refused)
     assert_int_equal(unpack(&wire__reclaim__descriptor, bytes, FRAME_BYTES_MAX + 1), ERR_MALFORMED);
 }
 
+TEST_F(a_log_entry_whose_fields_merge_in_quadratic_space_is_refused_at_each_level)
+{
+    Wire__Range *range = WIRE(Range, range, .offset = 0);
+    Wire__CreateOp *create = WIRE(
+        CreateOp, create_op, .content = WIRE(WriteOp, write_op, .ranges = &range, .n_ranges = 1));
+    const ProtobufCMessageDescriptor *type = &wire__create_op__descriptor;
+
+    for (size_t copies = 1; copies <= 10000; copies++) {
+        assert_ok(wire_pack(&create->base, &packed));
+        if (copies == 2) {
+            assert_ok(
+                wire_unpack_strict(type, packed.data, packed.len, FEATURE_LEVEL_MAX, &message));
+            wire_free(message);
+        }
+    }
+    for (uint32_t level = FEATURE_TINY_PARTS - 1; level <= FEATURE_LEVEL_MAX; level++) {
+        assert_int_equal(wire_unpack_strict(type, packed.data, packed.len, level, &message),
+                         ERR_MALFORMED);
+    }
+}
+
 TEST_F(a_transaction_of_tiny_parts_unpacks_but_old_levels_still_skip_its_entry)
 {
     static Wire__Part *parts[MULTI_PARTS_LIMIT];
