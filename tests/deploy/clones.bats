@@ -185,9 +185,13 @@ cross()
     matches "$output" '*.env.bak: it gets the mode 600*backup*--public*'
     has_mode 600 "${backups[@]}"
     has_mode 644 "${others[@]}"
-    q deploy "${options[@]}" --modes --public db.pass~ . /config/app
+    q deploy "${options[@]}" --modes --public db.pass~ --public '.env*' . /config/app
     has_mode 644 db.pass~
     has_mode 600 .env~
+    public=$(field azxid q --json stat /config/app/db.pass~)
+    q rm /config/app/db.pass~
+    q deploy --no-hosts --exclude db.pass --at "$public" /config/app
+    has_mode 600 db.pass~
     q put -r --exclude conf . /config/app/put
     has_mode 600 put/.qsecrets~
     has_mode 644 put/conf~

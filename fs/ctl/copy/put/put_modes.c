@@ -109,6 +109,19 @@ static bool is_confidential(const void *arg, const char *path)
            (modes->is_deploy && subtree_excludes(modes->local, path, /* is_dir */ false));
 }
 
+struct opening {
+    const struct put_modes *modes;
+    const char *pattern; /* of --public */
+};
+
+static bool is_confidential_despite(const void *arg, const char *path)
+{
+    const struct opening *opening = arg;
+
+    return is_confidential(opening->modes, path) &&
+           put_modes_selects_by_name(opening->pattern, path);
+}
+
 /* A backup has the secrets of its original. It is closed rather than left out, because its name is only a hint. */
 static bool is_closed_backup(const struct put_modes *modes, const char *path)
 {
@@ -116,7 +129,10 @@ static bool is_closed_backup(const struct put_modes *modes, const char *path)
         return false;
     }
     for (size_t i = 0; modes->publics != NULL && modes->publics[i] != NULL; i++) {
-        if (put_modes_selects_by_name(modes->publics[i], path)) {
+        /* A pattern such as `.env*` does not open the original, so it does not mean the backup either. */
+        const struct opening opening = {modes, modes->publics[i]};
+        if (put_modes_selects_by_name(opening.pattern, path) &&
+            !backup_name_is_of(path, is_confidential_despite, &opening)) {
             return false;
         }
     }

@@ -35,12 +35,12 @@ struct put_modes {
     const char *const *publics;       /* backups that keep their mode; may be NULL */
     const struct omap *withheld;      /* see local_tree.withheld; may be NULL */
     const struct subtree *unfinished; /* see put_options.unfinished */
-    bool is_deploy;                   /* of a local source */
-    bool is_limited;                  /* no existing name may open further */
-    bool is_from_git;                 /* see put_modes_is_work_tree */
-    bool is_secrets;                  /* the target is a single file with the name .qsecrets */
-    Wire__Attr top;                   /* the local attributes of the top */
-    const char *first_closed;         /* the path of a name for put_modes_check_closings */
+    bool is_deploy;
+    bool is_limited;          /* no existing name may open further */
+    bool is_from_git;         /* see put_modes_is_work_tree */
+    bool is_secrets;          /* the target is a single file with the name .qsecrets */
+    Wire__Attr top;           /* the local attributes of the top */
+    const char *first_closed; /* the path of a name for put_modes_check_closings */
     size_t closed_count;
     size_t counts[PUT_WARNINGS];
     struct buffer warnings; /* each ends with a NUL */
