@@ -4,6 +4,7 @@
 // their sessions, the lock's Stat and the number of holders. After any other line, the first releases the lock, and
 // the second must get it.
 
+import java.util.Collections;
 import java.util.Scanner;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
@@ -13,8 +14,11 @@ import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.retry.RetryForever;
 
 public final class CuratorLockHolder {
+    // A standalone ZooKeeper 3.8 neither answers nor closes a connection that comes before it has a database. The client waits
+    // for that answer for its session timeout, divided by the number of addresses.
     private static CuratorFramework connect(String servers) {
-        CuratorFramework client = CuratorFrameworkFactory.builder().connectString(servers).ensembleTracker(false)
+        String addresses = String.join(",", Collections.nCopies(10, servers));
+        CuratorFramework client = CuratorFrameworkFactory.builder().connectString(addresses).ensembleTracker(false)
                 .sessionTimeoutMs(300000).retryPolicy(new RetryForever(100)).build();
         client.start();
         return client;
