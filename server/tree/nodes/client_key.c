@@ -205,6 +205,12 @@ bool key_is_valid(const void *message)
            !(op->admin && (op->read_only || op->no_root || op->path.len != 1));
 }
 
+/* A negative time means that a key awaits its secret, so a leader with a wrong clock must not store one. */
+static int64_t time_of_adding(const struct apply *apply)
+{
+    return MAX(apply->now_ns, 0);
+}
+
 static enum err add(struct apply *apply, const Wire__KeyOp *op)
 {
     const struct tree_address at = {.path = op->path.data, .path_len = op->path.len};
@@ -222,7 +228,7 @@ static enum err add(struct apply *apply, const Wire__KeyOp *op)
     }
     struct tree_client_key key = {.id = apply->zxid,
                                   .secrets.zxid = apply->zxid,
-                                  .added_ns = apply->now_ns,
+                                  .added_ns = time_of_adding(apply),
                                   .read_only = op->read_only,
                                   .no_root = op->no_root,
                                   .admin = op->admin,
@@ -243,7 +249,7 @@ static bool awaits_secret(const struct tree *tree, const struct tree_client_key 
 
 static enum err give_secret(struct apply *apply, const Wire__KeyOp *op, struct tree_client_key *key)
 {
-    key->added_ns = apply->now_ns;
+    key->added_ns = time_of_adding(apply);
     key->secrets = (struct tree_secrets){.zxid = apply->zxid};
     memcpy(key->secrets.current, op->secret.data, KEY_SECRET_BYTES);
     store(apply->tree, key);
@@ -275,7 +281,7 @@ static enum err change_secrets(struct apply *apply, const Wire__KeyOp *op, uint6
 
     CHECK(tree_client_key_get(apply->tree, id, &key));
     if (op->replace && awaits_secret(apply->tree, &key)) {
-        key.added_ns = apply->now_ns;
+        key.added_ns = time_of_adding(apply);
     }
     const struct tree_secrets old = key.secrets;
     if (op->retire && !old.has_next) {

@@ -185,6 +185,13 @@ static enum err add_key(const char *name)
     return apply(REQUEST_OP(KEY, key, op));
 }
 
+TEST_F(a_key_that_was_added_before_1970_awaits_no_secret)
+{
+    tested->now_ns = -1000;
+    assert_ok(add_key("a"));
+    assert_err(add_key("a"), ERR_KEY_EXISTS);
+}
+
 /* Sets the row that counts the keys, because adding that many would take seconds. */
 static void set_key_count(uint64_t count)
 {
