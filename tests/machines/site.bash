@@ -75,7 +75,8 @@ teardown()
             echo "---- $machine"
             tail -n 15 "$VMS/$machine".{console,log}
             thaw "$machine"
-            PATIENCE=60 at "$machine" 'journalctl --quiet --no-pager --lines 30' || true
+            # A slow machine logs so many stalls that they would hide the cause.
+            PATIENCE=60 at "$machine" 'journalctl --quiet --no-pager --lines 1000 | grep -v event=stalled | tail -n 30' || true
         fi
         cut_power "$machine"
         reconnect "$machine"
