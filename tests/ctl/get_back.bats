@@ -108,6 +108,7 @@ undoes_only_removals()
     [ "$(q get /past/limited/file)$(q get /past/file)$(q get /file)" = 123 ]
 }
 
+# bats test_tags=large
 @test "a directory that is restored from a snapshot gets its history settings back" {
     start_ensemble 1
     q history --create --keep 14d --bytes 5M /site/shared
@@ -125,6 +126,7 @@ undoes_only_removals()
     prints '/other/exists has no history' q history /other/exists
 }
 
+# bats test_tags=large
 @test "--missing --at brings each file back as it was before its removal" {
     start
     echo edited >>"$D/gone/file"
@@ -154,6 +156,7 @@ undoes_only_removals()
     [ "$D/kept/one" -ef "$D/gone/sub/same" ]
 }
 
+# bats test_tags=large
 @test "--missing --at shows nothing that was written after a name had ended, in place or at a target" {
     start
     cd "$D"
@@ -194,6 +197,7 @@ undoes_only_removals()
     cd /
 }
 
+# bats test_tags=large
 @test "--missing --at links only names that a file has had at the same time" {
     start
     cd "$D"
@@ -220,6 +224,7 @@ undoes_only_removals()
     cd /
 }
 
+# bats test_tags=large
 @test "--missing --at needs no lookup for each directory above a removed name" {
     reads() { curl -sSf "http://${HTTP[1]}/metrics" | sed -n 's/^quorumfs_reads_total //p'; }
     give_http_ports 1
@@ -245,6 +250,7 @@ undoes_only_removals()
     prints new q get "${names[0]}"
 }
 
+# bats test_tags=large
 @test "log shows an rm -r as one line, whose point restores it" {
     start
     rm -r "$D/gone"
