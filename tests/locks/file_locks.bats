@@ -468,5 +468,6 @@ PYTHON
     wait_for 10 grep -qE "event=lost_write .*error=(LOCK_LOST|SESSION_EXPIRED)" "$T/c.log"
     wait_for 10 is_figure "$T/c" unpublished 0
     has "$B/file" theirs
+    sync "$T/c" # It answers from its cache until it has a new session.
     has "$T/c/file" theirs
 }
