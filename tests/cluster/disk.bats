@@ -58,9 +58,10 @@ make_leader()
     start_load x 1
     start_load y 2
     start_history 60
-    before=$(leaderships)
     fill 2
     logs 2 "event=disk_low "
+    wait_for 10 has_leader_but 2 # It may have taken over from a stalled leader before its disk was full.
+    before=$(leaderships)
     goes_on x 75
     goes_on y 75 # The clients of replica 2 are still served, by it or by another replica.
     [ "$(leaderships)" -le "$before" ]
