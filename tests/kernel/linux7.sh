@@ -19,7 +19,7 @@ kernel=/usr/local/lib/quorumfs-tests/linux-7.0
 make all build/release/tests/cluster/free_ports
 
 tests="tests/bats.bash -t '!overlay' tests/mount/name_cache.bats &&
-    tests/bats.bash -f '^they hold with the option name_cache' tests/promises/promises.bats"
+    SUBJECTS='order whole_files versions names missing paths watchers' tests/bats.bash -f '^they hold with the option name_cache' tests/promises/promises.bats"
 [ $# -eq 0 ] || tests="tests/bats.bash $(printf '%q ' "$@")"
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-kernel.XXXXXX")
