@@ -1,25 +1,34 @@
 # SPDX-License-Identifier: Apache-2.0
-"""starved.py changes|gap: a thread borrows a name of $B, and then gets no CPU time. Readers of its directory must go on."""
+"""starved.py changes|gap|slow_rename: a thread borrows a name of $B, and then gets no CPU time. Readers of its directory must go on."""
 import contextlib
 import os
 import platform
 import struct
+import time
 from collections.abc import Callable, Iterator
 
 import valve
-from mounts import A, ARGS, B, exchange, figure, fork, kill, libc, sync, tell, wait_to_be_told, wait_until, write
+from mounts import A, ARGS, B, exchange, figure, fork, join, kill, libc, signal_replicas, sync, wait_for_call, wait_until, write
 
 SCHED_SETATTR = {'x86_64': 314, 'aarch64': 274}[platform.machine()]
 SCHED_DEADLINE = 6
 
 
+def run_rarely(seconds: float, deadline: float) -> None:
+    """Gives the thread this much CPU time in every four seconds, and none between the deadline and their end."""
+    times = [int(each * 10**9) for each in (seconds, deadline, 4)]
+    libc('syscall', SCHED_SETATTR, 0, struct.pack('IIQiIQQQ', 48, SCHED_DEADLINE, 0, 0, 0, *times), 0)
+
+
 def borrow_and_starve(top: str) -> None:
-    """With SCHED_DEADLINE, a thread that yields is runnable but does not run until its next period, as under a CPU quota."""
+    """With SCHED_DEADLINE, a thread that yields is runnable but does not run until its next period, as under a CPU quota.
+
+    It does little after its loan, because on a slow machine the mount would see that it has run."""
     os.chdir(f'{B}/{top}')
-    for _ in range(3):
+    libc('getpid')  # The first call loads ctypes.
+    for _ in range(2):
         os.stat('name')
-    libc('syscall', SCHED_SETATTR, 0, struct.pack('IIQiIQQQ', 48, SCHED_DEADLINE, 0, 0, 0, 10**7, 4 * 10**9, 4 * 10**9), 0)
-    tell(f'starves-{top}')
+    run_rarely(0.01, 4)
     while True:
         os.sched_yield()
 
@@ -37,7 +46,7 @@ def starved_borrower(top: str, is_dir: bool) -> Iterator[None]:
     wait_until(lambda: figure(B, 'replay_waiting') == 0)
     pid = fork(borrow_and_starve, top)
     try:
-        wait_to_be_told(f'starves-{top}')
+        wait_until(lambda: os.sched_getscheduler(pid) == SCHED_DEADLINE)
         yield
     finally:
         os.sched_setscheduler(pid, os.SCHED_OTHER, os.sched_param(0))
@@ -94,4 +103,25 @@ def gap() -> None:
     check_steps('removal', False, [missed(os.unlink, 'name')])
 
 
-{'changes': changes, 'gap': gap}[ARGS[0]]()
+def slow_rename() -> None:
+    """The kernel moves the dentry only when the renaming thread runs, which is after the other host's removal."""
+    def rename() -> None:
+        os.chdir(f'{B}/top')
+        run_rarely(0.2, 0.2)
+        os.rename('name', 'new')
+
+    def step() -> None:
+        os.listdir(f'{B}/top')  # So only the rename itself needs the replica.
+        pids = []
+        signal_replicas('STOP')
+        wait_for_call(B, lambda: pids.append(fork(rename)))
+        time.sleep(0.3)  # duration: longer than the deadline
+        signal_replicas('CONT')
+        wait_until(lambda: os.path.exists('new'))
+        os.unlink('new')
+        join(*pids)
+
+    check_steps('top', False, [step])
+
+
+{'changes': changes, 'gap': gap, 'slow_rename': slow_rename}[ARGS[0]]()
