@@ -14,6 +14,7 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/fetch.h"
+#include "fs/mount/nodes/name_cache.h"
 
 /* The kernel is assumed to forget a removed file within this time, unless the file is in use. */
 #define PAUSE_MS 1000u
@@ -84,9 +85,10 @@ static void on_timer(struct mount *mount)
 
 /* Drops the dentry of a removed file, because it would keep the inode in the kernel. The file's data would then be
  * copied as if the file were in use. */
-static void forget_name(const struct mount *mount, const struct inode *inode)
+static void forget_name(struct mount *mount, const struct inode *inode)
 {
-    if (mount->inval != NULL && inode->name != NULL) {
+    if (mount->inval != NULL && inode->name != NULL &&
+        !name_cache_drop_borrowed(mount, inode->ino)) {
         inval_name(mount->inval, inode_nodeid(mount, inode->attr.parent, FACE_DIR), inode->name,
                    strlen(inode->name));
     }
