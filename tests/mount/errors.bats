@@ -176,7 +176,7 @@ PYTHON
 }
 
 @test "ENOMEM: a write exceeds a limit of memory, and the mount goes on" {
-    mount_tree limited
+    ASAN_OPTIONS=${ASAN_OPTIONS:-}:quarantine_size_mb=0 mount_tree limited # ASan would keep what the mount has freed.
     python "${MOUNT_PIDS[limited]}" <<'PYTHON'
 import resource
 pid, mib = int(sys.argv[1]), 1 << 20
