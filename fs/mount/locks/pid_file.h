@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Recognises a pid file: a file that has its locker's own pid, with only blanks around it. Daemons such as cron and atd write one
- * under a lock. apt and Python's filelock lock an empty file, and a counter holds another number.
+ * under a lock. apt and Python's filelock lock an empty file, and a counter holds another number. One that happens to reach
+ * its writer's pid makes a job too.
  */
 #pragma once
 
