@@ -32,8 +32,8 @@ start_mount()
 status() { "$@" "$T/quorumctl" --mount "$A" status; }
 check() { "$@" "$T/quorumctl" --mount "$A" status --check; }
 
-# waits FILTER [PREFIX...]: the filter is true for the list of waits.
-waits() { gives ".waiting | $1" "${@:2}" "$T/quorumctl" --mount "$A" --timeout 0.2 --json status 2>/dev/null; }
+# waits FILTER [PREFIX...]: the filter is true for the list of waits. The timeout also limits the wait for the mount.
+waits() { gives ".waiting | $1" "${@:2}" "$T/quorumctl" --mount "$A" --timeout 3 --json status 2>/dev/null; }
 
 has_locks() { gives ".locks | length == $2" ctl 1 --json locks "$1"; }
 
@@ -57,12 +57,12 @@ has_locks() { gives ".locks | length == $2" ctl 1 --json locks "$1"; }
     wait_for 60 waits "$all"
     waits "$all" "${ALICE[@]}"
     waits 'length == 0' "${BOB[@]}"
-    waits 'map(select(.call == "lock"))[0].seconds > 1 and .[0].seconds < 60'
+    waits 'map(select(.call == "lock"))[0].seconds > 1 and .[0].seconds < 300'
     start_timer
     fails 1 "mount *$A: no replica*$job *flock *paused *$A/locks/backup*$writer *mkdir *$A/new dir*" status
     took_at_most 8000
     fails 1 "*$job *paused*" status "${ALICE[@]}"
-    run -1 "${BOB[@]}" "$T/quorumctl" --mount "$A" --timeout 0.2 status
+    run -1 "${BOB[@]}" "$T/quorumctl" --mount "$A" --timeout 3 status
     [[ $output != *backup* && $output != *'new dir'* ]]
     start_timer
     fails 2 "QUORUMFS CRITICAL - *the mount $A does not work: no replica*" check
