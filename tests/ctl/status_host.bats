@@ -20,11 +20,11 @@ setup()
 ALICE=(setpriv --reuid 4001 --regid 4001 --clear-groups)
 BOB=(setpriv --reuid 4002 --regid 4002 --clear-groups)
 
-# The session leaves the supervisor two seconds to pause a job.
+# The session leaves the supervisor three seconds to pause a job before SIGTERM.
 start_mount()
 {
     start_ensemble 1
-    OPTIONS="-o allow_other,session_timeout=12,name=web1" mount_tree a
+    OPTIONS="-o allow_other,session_timeout=24,name=web1" mount_tree a
     chmod 1777 "$A"
 }
 
