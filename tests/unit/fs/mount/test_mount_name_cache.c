@@ -251,7 +251,7 @@ TEST_F(a_removal_by_this_host_closes_the_gate_until_its_thread_comes_back)
     assert_true(lends());
     name_cache_note_removal(mount, root, "f");
     assert_int_equal(name_cache_try_gate(mount, root, getpid()), GATE_AWAITS_NAMES);
-    name_cache_note_reply(mount, root, child);
+    name_cache_note_reply(mount, root->ino, child);
     assert_int_equal(name_cache_try_gate(mount, root, child), GATE_OPEN);
 }
 
