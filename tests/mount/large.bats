@@ -75,6 +75,8 @@ PYTHON
 }
 
 @test "a new content is sent while it is written, and shows only at the close, whatever happens in between" {
+    umount "$A"
+    OPTIONS='-o publish_after=600' mount_tree a
     start_python <<'PYTHON'
 MIB = 1 << 20
 def write_ahead(name):
