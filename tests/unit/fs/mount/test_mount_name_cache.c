@@ -15,6 +15,7 @@
 
 #include "common/base/clock.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/removed.h"
 #include "tests/lib/mount_fixture.h"
 
 static pid_t child;
@@ -312,6 +313,33 @@ TEST_F(a_drop_that_has_found_its_dentry_waits_for_no_thread)
     mount->invalidates_thoroughly = false;
     assert_true(lends());
     name_cache_note_event(mount, EVENT(REMOVED, .ino = FILE_INO));
+    env.name_found = env.pushed_count;
+    finish_invalidations();
+    assert_int_equal(name_cache_gate(mount, root), GATE_OPEN);
+}
+
+TEST_F(an_invalidation_that_is_not_thorough_waits_for_the_thread_of_a_rename)
+{
+    mount->invalidates_thoroughly = false;
+    assert_true(lends());
+    name_cache_note_request(mount, child);
+    name_cache_note_rename(mount, (const struct inode *[]){root, dir}, (const char *[]){"f", "g"},
+                           false /* exchanges */);
+    name_cache_note_reply(mount, DIR_INO, child);
+    name_cache_note_event(mount, EVENT(REMOVED, .ino = FILE_INO));
+    assert_int_equal(fixture_invalidations(DIR_NODEID, "g"), 0);
+    assert_int_equal(name_cache_try_gate(mount, dir, child), GATE_AWAITS_NAMES);
+    name_cache_progress(mount);
+    assert_int_equal(fixture_invalidations(DIR_NODEID, "g"), 1);
+}
+
+TEST_F(only_the_recall_drops_the_borrowed_name_of_a_removed_file)
+{
+    mount->invalidates_thoroughly = false;
+    assert_true(lends());
+    removed_note(mount, file);
+    name_cache_note_gap(mount, file);
+    assert_int_equal(drops(), 1);
     env.name_found = env.pushed_count;
     finish_invalidations();
     assert_int_equal(name_cache_gate(mount, root), GATE_OPEN);
