@@ -18,7 +18,7 @@ done
 
 # The other kinds repeat tests on an older kernel, or do not run the programs.
 status=0
-tests/run.sh unit raft fuzz sim clients cluster mount || status=$?
+tests/run.sh unit raft fuzz sim fleet clients cluster mount || status=$?
 
 llvm-profdata merge --sparse -o "$BUILD/merged" "$BUILD"/counts/*.profraw
 llvm-cov export --format=lcov --skip-functions --instr-profile "$BUILD/merged" \

@@ -33,6 +33,7 @@ restart_with()
     [ "${FIGURE[at3]}" -gt 0 ]
 }
 
+# bats test_tags=large
 @test "one member's yes names the addresses, whoever leads and while that member is down" {
     SETTINGS='zk_publish_addresses = false' start_ensemble 3
     zk_connect 1
@@ -48,6 +49,7 @@ restart_with()
     wait_for 20 names 0
 }
 
+# bats test_tags=large
 @test "an upgraded ensemble names the addresses until a member says no" {
     HOSTS=1 netns_configs 3
     tar -C "$T" -xf "$BATS_TEST_DIRNAME/compat/level4-three.tar.xz"

@@ -83,6 +83,7 @@ born_now()
     [ "$(leaderships)" -le $((before + 1)) ]
 }
 
+# bats test_tags=large
 @test "when all clocks jump, dates follow them forward and back, and no node expires before its time to live" {
     start_clocked_ensemble
     ctl 1 create -t 3600000 /hour

@@ -37,6 +37,7 @@ reload()
     wait_for 10 eval "[ \$(grep -c event=reloaded '$T/$1/log') -gt $count ]"
 }
 
+# bats test_tags=large
 @test "the key is replaced on one replica after the other, none of which is restarted" {
     start_ensemble 3
     ctl_any create /a 0

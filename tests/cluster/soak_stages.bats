@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # tests/soak.sh, with four small stages in place of the real ones. A stage runs the file build/NAME, if there is one.
+#
+# bats file_tags=large
 
 load ../lib/cluster
 load ../lib/repository

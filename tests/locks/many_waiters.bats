@@ -21,6 +21,7 @@ many()
     many flock
 }
 
+# bats test_tags=large
 @test "one session holds many range locks, and one range lock passes through many waiters in order" {
     many range
 }

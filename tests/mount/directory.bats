@@ -12,6 +12,7 @@ children() { ctl 1 --json stat "$1" | sed -n 's/.*"children": *\([0-9]*\).*/\1/p
 # kilobytes PID FIELD: prints a memory figure from /proc/PID/status.
 kilobytes() { awk -v field="$2:" '$1 == field { print $2 }' "/proc/$1/status"; }
 
+# bats test_tags=large
 @test "a directory of very many entries is listed whole in bounded memory, and renamed as a whole" {
     start_ensemble 1
     mount_tree a

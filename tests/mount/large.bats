@@ -25,6 +25,7 @@ writes() { grep 'mount_request_seconds_count.*operation="write"' "$A/.quorumfs/m
     cmp "$T/f" "$A/f"
 }
 
+# bats test_tags=large
 @test "a large file is copied by the ensemble, and gets its first name, in one step" {
     random 8 "$T/f"
     cp "$T/f" "$A/f"

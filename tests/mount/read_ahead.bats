@@ -80,6 +80,7 @@ make_sites()
     cold_costs_at_most 20 "exec stat \$(cat $T/paths)"
 }
 
+# bats test_tags=large
 @test "a large directory, and a tree with one file in each directory, are read ahead too" {
     make_sites 1 1 500
     cold_costs_at_most 14 "exec grep -r 0 $B/tree/site0/part0"
