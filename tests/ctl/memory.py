@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The scenes of memory.bats. STEP=1 tries each allocation in the slow ones too."""
 import collections
+import contextlib
 import errno
 import itertools
 import json
@@ -130,7 +131,11 @@ def locking():
 
 def holds_device(pid):
     """Until then, an end of the serving process is a failed start."""
-    return any(os.path.realpath(entry.path) == '/dev/fuse' for entry in os.scandir(f'/proc/{pid}/fd'))
+    for entry in list(os.scandir(f'/proc/{pid}/fd')):
+        with contextlib.suppress(FileNotFoundError):  # A starting program closes descriptors.
+            if os.readlink(entry.path) == '/dev/fuse':
+                return True
+    return False
 
 
 def mounting():
@@ -169,7 +174,9 @@ def mounting():
             outcomes[has_restarted, error] += 1
             assert 'f' in os.listdir(f'{at}/m{nth}')
         finally:
-            subprocess.run(['umount', '--lazy', at], check=True)
+            # A mount that came after a failure would outlive its replica, and the teardown would wait for it for ever.
+            if subprocess.run(['umount', '--lazy', at]).returncode != 0:
+                supervisor.terminate()
             supervisor.wait(timeout=60)
 
     os.mkdir(at)
