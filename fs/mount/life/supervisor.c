@@ -256,7 +256,7 @@ struct watch {
     pid_t trial; /* the running trial, or 0 */
     int signals;
     bool asked_to_end;
-    bool is_ending; /* the serving process's main thread had exited at the last check */
+    bool is_ending; /* the serving process had died at the last check */
     bool is_stuck;
     uint64_t checked_ms; /* time of that check (CLOCK_MONOTONIC) */
     uint64_t served_ms;  /* when serving began (CLOCK_MONOTONIC); 0 until then */
@@ -332,9 +332,9 @@ static void take_device(int device)
     supervisor.device = device;
 }
 
-/* True if the serving process was killed but cannot finish exiting. The supervisor then gets no SIGCHLD. The cause is a
- * thread that was invalidating a name in a directory. That thread waits for the answer to a request in the same
- * directory. Only the next serving process can send this answer. */
+/* True if the serving process was killed or has crashed, but cannot finish exiting. The supervisor then gets no SIGCHLD.
+ * The cause is a thread whose invalidation waits for the answer to a request. Only the next serving process can send this
+ * answer. A slow core dump looks the same, and need not hold up the mount either. */
 static bool is_stuck(struct watch *watch)
 {
     bool was_ending = watch->is_ending;
@@ -342,16 +342,8 @@ static bool is_stuck(struct watch *watch)
         return false;
     }
     watch->checked_ms = clock_monotonic_ms();
-    switch (process_thread_started(watch->pid, &(uint64_t){0})) {
-    case ANSWER_NO:
-        watch->is_ending = true;
-        break;
-    case ANSWER_YES:
-    case ANSWER_HIDDEN:
-    case ANSWER_UNKNOWN:
-        watch->is_ending = false; /* Two processes must never serve one mount. */
-        break;
-    }
+    /* A doubt counts as no, because two processes must never serve one mount. */
+    watch->is_ending = process_has_died(watch->pid) == ANSWER_YES;
     watch->is_stuck = was_ending && watch->is_ending;
     return watch->is_stuck;
 }
@@ -450,6 +442,19 @@ static bool needs_restart(const struct watch *watch, bool may_take_over, const c
     return has_begun && !watch->asked_to_end && mountpoint_is_dead(mountpoint);
 }
 
+static void log_restart(const struct watch *watch, int status, const char *mountpoint)
+{
+    if (watch->is_stuck) {
+        log_warn("holder", "mount_again", "mountpoint=%s reason=\"%s\"", mountpoint,
+                 "the program was killed or has crashed, and has not exited yet");
+    } else if (WIFSIGNALED(status)) {
+        log_warn("holder", "mount_again", "mountpoint=%s signal=%d", mountpoint, WTERMSIG(status));
+    } else {
+        log_warn("holder", "mount_again", "mountpoint=%s status=%d", mountpoint,
+                 WEXITSTATUS(status));
+    }
+}
+
 int supervisor_wait(pid_t pid, const char *mountpoint)
 {
     const sigset_t set = watched_signals();
@@ -480,8 +485,7 @@ int supervisor_wait(pid_t pid, const char *mountpoint)
         restart(0);
         return code;
     }
-    log_warn("holder", "mount_again", "mountpoint=%s %s=%d", mountpoint,
-             is_killed ? "signal" : "status", is_killed ? WTERMSIG(status) : code);
+    log_restart(&watch, status, mountpoint);
     if (pause_before(supervisor.failures)) {
         restart(supervisor.failures + 1);
     } else {
