@@ -434,7 +434,7 @@ static bool needs_restart(const struct watch *watch, bool may_take_over, const c
     take_device(-1);
     if (watch->is_stuck) {
         /* Closing our descriptor has not ended the connection, because the stuck process still has the device open. */
-        mountpoint_abort(mountpoint_minor(mountpoint));
+        mountpoint_abort(mountpoint, mountpoint_minor(mountpoint));
     }
     if (watch->asked_to_end) {
         mountpoint_detach_dead(mountpoint);
