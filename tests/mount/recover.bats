@@ -26,6 +26,14 @@ kill_server() { kill -9 "$(server_of "$1")"; }
     kill -0 "${HOLDERS[a]}"
 }
 
+@test "a core dump of the mount program would leave out its large shared memory, whose holes it would allocate" {
+    local kib
+    kib=$(awk '/^[0-9a-f]+-/ { is_shared = $2 ~ /s$/ } /^Size:/ { size = $2 }
+        /^VmFlags:/ && is_shared && !/ dd/ { sum += size } END { print sum + 0 }' "/proc/$(server_of a)/smaps")
+    echo "$kib KiB"
+    [ "$kib" -lt 65536 ]
+}
+
 @test "a kill of the mount program gives no ESTALE to an open that the kernel is retrying" {
     python "${HOLDERS[a]}" <<'PYTHON'
 def rewrite(path):
