@@ -333,6 +333,25 @@ TEST_F(an_invalidation_that_is_not_thorough_waits_for_the_thread_of_a_rename)
     assert_int_equal(fixture_invalidations(DIR_NODEID, "g"), 1);
 }
 
+TEST_F(the_reply_to_an_injected_rename_ends_the_wait_of_a_drop)
+{
+    pid_t worker = fork();
+    assert_true(worker >= 0);
+    if (worker == 0) {
+        _exit(0);
+    }
+    assert_int_equal(waitpid(worker, NULL, 0), worker);
+    mount->invalidates_thoroughly = false;
+    lend_and_move();
+    name_cache_note_injected_move(mount, FILE_INO, root->ino, "f", DIR_INO, "g");
+    name_cache_note_event(mount, EVENT(REMOVED, .ino = FILE_INO));
+    finish_invalidations();
+    assert_int_equal(drops(), 0);
+    name_cache_note_reply(mount, DIR_INO, worker);
+    name_cache_progress(mount);
+    assert_int_equal(drops(), 1);
+}
+
 TEST_F(only_the_recall_drops_the_borrowed_name_of_a_removed_file)
 {
     mount->invalidates_thoroughly = false;
@@ -343,6 +362,15 @@ TEST_F(only_the_recall_drops_the_borrowed_name_of_a_removed_file)
     env.name_found = env.pushed_count;
     finish_invalidations();
     assert_int_equal(name_cache_gate(mount, root), GATE_OPEN);
+}
+
+TEST_F(the_name_of_a_removed_file_is_dropped_also_if_its_borrower_has_run_unnoticed)
+{
+    assert_true(lends());
+    assert_int_equal(kill(child, SIGSTOP), 0);
+    assert_int_equal(waitpid(child, NULL, WUNTRACED), child);
+    removed_note(mount, file);
+    assert_int_equal(drops(), 1);
 }
 
 TEST_F(only_a_thorough_invalidation_proves_that_a_removal_has_left_its_directory)
