@@ -214,19 +214,24 @@ class World:
             os.posix_fallocate(filler.fileno(), 0, room.f_bavail * room.f_frsize - (20 << 20))
             yield
 
-    def most_free_bytes(self) -> int:
-        """The largest free space that any replica believes any member to have."""
+    def least_free_bytes(self) -> int:
+        """The smallest free space that any replica believes any member to have."""
         # With full disks, the command reports bad health by its exit status.
         statuses = [json.loads(replica.ctl('--json', 'status', check=False)) for replica in self.replicas]
-        return max(member['disk_free_bytes'] or 0 for status in statuses for member in status['members'])
+        return min((member['disk_free_bytes'] for status in statuses for member in status['members'] if member['disk_free_bytes']), default=0)
 
     @contextlib.contextmanager
     def known_full_disk(self, probe: str):
         """Like full_disk, but begins when all replicas know of it. Before that, ENOSPC comes and goes: the leader's log
-        can notice the shortage a second before the disks are next measured."""
-        free_bytes = self.most_free_bytes()
+        can notice the shortage a second before the disks are next measured, and a measurement can meet a half-filled disk."""
+        def warnings(replica):
+            return read(f'{T}/{replica.number}/log').count(b'event=tree_fills_disks')
+
+        # A replica warns again only after it has seen room.
+        wait_until(lambda: self.least_free_bytes() > 100 << 20, 'all replicas know of the room')
+        before = {replica: warnings(replica) for replica in self.replicas}
         with self.full_disk():
-            wait_until(lambda: self.most_free_bytes() < free_bytes / 2, 'all replicas have measured their disks')
+            wait_until(lambda: all(warnings(replica) > count for replica, count in before.items()), 'no replica has room')
             wait_until(lambda: error_of(write_and_sync, probe, b'x') == errno.ENOSPC, 'the disks are full')
             yield
 
