@@ -82,6 +82,10 @@ def drop_capabilities():
     assert ctypes.CDLL(None).capset(struct.pack('Ii', version_3, 0), bytes(24)) == 0
 
 
+def has_other_names(path):
+    return os.path.isfile(path) and os.stat(path).st_nlink > 1
+
+
 def probe(root, zxid):
     drop_capabilities()
     for name in json.load(sys.stdin):
@@ -90,7 +94,8 @@ def probe(root, zxid):
         compare_node(path, f'{root}/.quorumfs/at/{zxid}/{name}', ('--at', zxid))
         is_readable = kernel(lambda p: os.close(os.open(p, os.O_RDONLY)) or True, path)
         compare(('locks', path), bool, is_readable)
-        compare(('acl', path), lambda r: r['acl'].encode(), kernel(lambda p: os.getxattr(p, 'user.znode.acl'), path))
+        if not has_other_names(path):  # The attribute cannot tell which name was used (acl_effective.c).
+            compare(('acl', path), lambda r: r['acl'].encode(), kernel(lambda p: os.getxattr(p, 'user.znode.acl'), path))
         compare(('quota', path), bool, kernel(os.stat, path) and True)
     compare_walks(root, zxid)
     print(json.dumps(COUNTS))

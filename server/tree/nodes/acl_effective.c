@@ -8,6 +8,9 @@
  *     in a directory of mode 755                    world:anyone:r
  *     in a directory of mode 700                    world:anyone:
  *     in a directory with the ACL sasl:solr:cdrwa   sasl:solr:r
+ *
+ * So the names of one file can have different results. The kernel tells a mount no name, so user.znode.acl shows the result
+ * for one of them. getACL and `quorumctl acl` take the name in their path.
  */
 #include "server/tree/tree_internal.h"
 
