@@ -38,6 +38,7 @@ waits() { gives ".waiting | $1" "${@:2}" "$T/quorumctl" --mount "$A" --timeout 3
 has_locks() { gives ".locks | length == $2" ctl 1 --json locks "$1"; }
 
 @test "without a replica, status shows a waiting writer, a waiting lock and a paused job to root and their user" {
+    needs_capability SYS_PTRACE # to pause another user's job
     start_mount
     ctl 1 create --dir --mode 0777 --lifetime lock /locks
     in_background setsid "${ALICE[@]}" flock "$A/locks/backup" sleep 1000

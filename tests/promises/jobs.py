@@ -5,6 +5,8 @@ Each job appends its name to a file on the local disk while it works, so the ord
 The mounts send signals, so this runs only in a pid namespace of its own.
 """
 import contextlib
+import ctypes
+import errno
 import fcntl
 import itertools
 import os
@@ -112,6 +114,11 @@ def guarding_pipes(host):
 def guarded_groups(host):
     """Counts each process of a family as a group."""
     return len(list(guarding_pipes(host))) // 3
+
+
+def can_copy_descriptors():
+    """Docker refuses the call that guarded_and_running needs."""
+    return LIBC.syscall(SYS_PIDFD_GETFD, -1, 0, 0) < 0 and ctypes.get_errno() == errno.EBADF
 
 
 def guarded_and_running(host):
@@ -241,6 +248,9 @@ def try_jobs(world, path, random, trouble):
 
 def host_of_jobs_fails(world, path, random):
     """JOB_TROUBLES says how many different troubles the scene has."""
+    if not can_copy_descriptors():
+        world.troubles['jobs.left_out'] += 1
+        return
     for trouble in random.sample(TROUBLES, int(os.environ.get('JOB_TROUBLES', 1))):
         try_jobs(world, path, random, trouble)
 
