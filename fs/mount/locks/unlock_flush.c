@@ -171,6 +171,7 @@ static void resume(struct unlock_flush *flush);
 
 static void file_free(struct unlock_flush_file *file)
 {
+    /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): the first has a next unless it is alone. */
     DL_DELETE(file->flush->files, file);
     inode_unref(file->flush->mount, file->inode);
     free(file);
